@@ -5,7 +5,7 @@
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
-import { readU48BE, u48 } from '../../engine/u48.ts';
+import { u48 } from '../../engine/u48.ts';
 import { holdBack } from '../groups/turns.ts';
 import { groupOf } from '../job.ts';
 import { findMembers } from '../listing/group-members.ts';
@@ -18,7 +18,7 @@ import { taskCursor } from '../tables/cleanup-tasks.ts';
 import type { GroupPurge } from '../tables/group-purges.ts';
 import { hasPlace } from '../tables/job-groups.ts';
 import { type ListRow, readHeldPlace } from '../tables/job-lists.ts';
-import { fieldOffset, ROW_KINDS } from '../tables/rows.ts';
+import { ROW_KINDS } from '../tables/rows.ts';
 
 /** How long the counts of a purge that a clock entry has finished wait for the caller's next request. */
 const COUNTS_WINDOW_MS = 3_600_000;
@@ -27,38 +27,32 @@ export function purgeGroup(
   database: QueueDatabase,
   queue: Queue,
   name: string,
-  command: ParsedOperation<'queue.purge'>,
+  { state, keepRepeating }: ParsedOperation<'queue.purge'>,
 ): Purged {
-  const [{ groups, catalog, tasks, purges }, { state, keepRepeating }] = [database.queues, command];
-  const cursor = parseCursor(command.after);
-  const target = cursor ? readU48BE(cursor, fieldOffset(1)) : 0;
-  if (target > 0) return continueForCaller(database, queue, target);
+  const { groups, catalog, tasks, purges } = database.queues;
   const group = groups.open({ queueId: queue.id, group: name });
   const states = state ? [state] : (['ready', 'delayed', 'dead'] as const);
-  const marks = {
-    states,
-    keepsRepeating: keepRepeating ?? true,
-    lastJob: catalog.counters.lastJob,
-    head: group.head,
-  };
   group.purge = catalog.allocateNumber();
-  // No turn reaches the jobs before `head`, so a new job does not wait for them.
-  if (states.includes('ready')) group.head = group.tail;
-  groups.save(group);
   tasks.add({ kind: 'group', target: group.purge });
   purges.save(group.purge, {
     queueId: queue.id,
     group: name,
-    ...marks,
+    states,
+    keepsRepeating: keepRepeating ?? true,
+    lastJob: catalog.counters.lastJob,
+    head: group.head,
     cursor: '',
     purged: 0,
     repeating: 0,
   });
+  // No turn reaches the jobs before `head`, so a new job does not wait for them.
+  if (states.includes('ready')) group.head = group.tail;
+  groups.save(group);
   return continueForCaller(database, queue, group.purge);
 }
 
 /** Removes a page, and reports the jobs that have gone since the last reply. */
-function continueForCaller(database: QueueDatabase, queue: Queue, target: number): Purged {
+export function continueForCaller(database: QueueDatabase, queue: Queue, target: number): Purged {
   const { purges, onceKeys, groups } = database.queues;
   const purge = purges.find(target);
   if (purge?.queueId !== queue.id) {

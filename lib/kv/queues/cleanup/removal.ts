@@ -11,11 +11,11 @@ import { setDeadline } from '../retention/dead-retention.ts';
 import { discard } from '../retention/discard.ts';
 import type { Purged } from '../rule-types.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
-import { taskCursor } from '../tables/cleanup-tasks.ts';
+import { readTaskTarget, taskCursor } from '../tables/cleanup-tasks.ts';
 import { hasPlace } from '../tables/job-groups.ts';
 import { DELIVERY_LANES, HELD_LANE, LANES, type ListRow } from '../tables/job-lists.ts';
 import { ROWS_PER_ENTRY, runTask, startTask } from './cleanup.ts';
-import { purgeGroup } from './group-purge.ts';
+import { continueForCaller, purgeGroup } from './group-purge.ts';
 
 /** Removes jobs in any state. An ID or a key that the queue does not have is skipped. */
 export function removeJobs(
@@ -160,6 +160,8 @@ export function purge(database: QueueDatabase, command: Purge): Purged {
     return keepRepeating || group
       ? { purged: 0, ...LAST_PAGE }
       : { purged: 0, ...(state && { remaining: 0 }) };
+  const target = group ? readTaskTarget(after) : 0;
+  if (target > 0) return continueForCaller(database, queue, target);
   // A session would repeat an error for every attempt, so a purge that must wait asks for another request.
   if (mustWait(queues, queue, command))
     return { purged: 0, remaining: countJobs(queue) + queue.repeating + 1, next: START_CURSOR };
@@ -186,10 +188,7 @@ function mustWait(
     return (
       (group ?? state) !== null || after !== taskCursor({ kind: 'schedules', target: queue.id })
     );
-  const isFirst = (after ?? START_CURSOR) === START_CURSOR;
-  return (
-    group !== null && isFirst && groups.open({ queueId: queue.id, group: group.text }).purge > 0
-  );
+  return group !== null && groups.open({ queueId: queue.id, group: group.text }).purge > 0;
 }
 
 /** Examines one page of jobs. It needs a cursor, because the repeating ones can fill any number of pages. */

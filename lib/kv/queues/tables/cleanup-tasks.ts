@@ -66,6 +66,11 @@ export function taskCursor(task: CleanupTask): string {
   return taskKey(task).toString('hex');
 }
 
+/** Returns the target in such an `after`, or 0 for the first request of a purge. */
+export function readTaskTarget(after: string | null): number {
+  return after === null ? 0 : readU48BE(Buffer.from(after, 'hex'), fieldOffset(1));
+}
+
 export function taskKey({ kind, target }: CleanupTask): Buffer {
   return rowKey('task', [KINDS.indexOf(kind), target]);
 }

@@ -147,6 +147,18 @@ for (const [name, args] of Object.entries({ group: { group: 'a' }, queue: {} }))
   });
 }
 
+test('the purge of a group spares later jobs although the whole queue is purged meanwhile', (t) => {
+  const driver = createDriver();
+  for (let i = 0; i < 1000; i += 1) driver.publish(i, { key: `${i}`, repeat: { every: LONG_MS } });
+  for (let i = 0; i < 3; i += 1) driver.add(many('a', 1000));
+  const { next, background } = driver.run('purge', { group: 'a' });
+  t.true(background);
+  t.true(driver.run('purge').background, 'the schedules take several entries to move');
+  driver.add('a-later');
+  purge(driver, { group: 'a' }, next);
+  t.is(list(driver, { group: 'a' }), 'a-later');
+});
+
 test('deleting a queue ends the purges that are in progress', (t) => {
   for (const args of [{ group: 'a' }, {}]) {
     const driver = createDriver();

@@ -67,16 +67,16 @@ export function publish(database: QueueDatabase, command: Publish): Published | 
   // An application declares its schedules at every start, which must also work in a full queue.
   const isUnchanged =
     holder !== null && queues.rules.isDeclaredAs(database, holder.job, value, options);
-  const growth = isUnchanged
-    ? 0
-    : findGrowth(command, holder && measureReplaced(queues, holder), replace);
+  const isReplaced = holder !== null && replace && !isUnchanged;
+  let growth = holder === null ? countBytes(command) : 0;
+  if (isReplaced) growth = countBytes(command) - measureReplaced(queues, holder);
   if (growth > 0 && bytes + growth > maxBytes) return queueFull(name, bytes, growth, maxBytes);
 
   const queue = existing ?? catalog.create(name, command.owner ?? 0);
   const count = values.length;
   const ids = { first: holder?.job.id ?? allocateJobIds(database, count), count };
   if (holder === null) addJobs(database, queue, command, options, ids.first);
-  else if (replace && !isUnchanged) {
+  else if (isReplaced) {
     const hasLabel = holder.job.labels !== null && !holder.job.extras.hasKey;
     const row = hasLabel ? moveKeyToEntry(queues, queue, holder) : holder.row;
     if (row) replaceWaiting(database, queue, row, value, options);
@@ -182,27 +182,14 @@ export function lacksWallClock({ catalog }: QueueStore, { at, repeat }: Publish)
   return (at !== null || repeat !== null) && catalog.counters.wallMs === 0;
 }
 
-/**
- * Returns the change in the size of the queue, as it counts against `maxBytes`.
- *
- * @param replacedBytes The result of `measureReplaced`, or null if no job has the key.
- */
-export function findGrowth(
-  command: Publish,
-  replacedBytes: number | null,
-  replace: boolean | null = command.replace,
-): number {
-  if (replacedBytes === null) return countBytes(command);
-  return replace ? countBytes(command) - replacedBytes : 0;
-}
-
 /** Returns the size of the value that replacing a job frees. A running job keeps its own. */
-export function measureReplaced({ values, keys }: QueueStore, { job, row }: FoundJob): number {
+function measureReplaced({ values, keys }: QueueStore, { job, row }: FoundJob): number {
   if (row) return values.measure(job)[0] as number;
   return job.extras.hasKey ? (keys.read(job.id).successor?.bytes ?? 0) : 0;
 }
 
-function countBytes({ values }: Publish): number {
+/** Returns the size of the values, as it counts against `maxBytes`. */
+export function countBytes({ values }: Publish): number {
   let bytes = 0;
   for (const value of values) bytes += value.bytes.length;
   return bytes;

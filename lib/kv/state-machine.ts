@@ -309,9 +309,8 @@ export class KvStateMachine implements NodeStateMachine {
 
   *#listJobsInSteps(request: Request): ReadSteps {
     const command = parseOperation<'queue.jobs'>(request);
-    if ('ok' in command) return command;
-    const page = yield* listJobsInSteps(() => this.#database, command);
-    return 'ok' in page ? page : { ok: true, ...page };
+    if ('ok' in command || command.offset === 0) return this.read(request);
+    return { ok: true, ...(yield* listJobsInSteps(() => this.#database, command)) };
   }
 
   /** Reads once the store has caught up. After a large range delete, even a short range may pass many tombstones. */

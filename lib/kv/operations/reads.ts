@@ -63,7 +63,8 @@ export function executeRead<Name extends ReadCommand['op']>(
   database: KvDatabase,
   command: ParsedOperation<Name>,
 ): Reply | ErrorReply {
-  return { ok: true, ...READ_HANDLERS[command.op](database, command) };
+  const error = database.queues.rules.findUpgradeError(database.queues, command);
+  return error ?? { ok: true, ...READ_HANDLERS[command.op](database, command) };
 }
 
 export function isErrorReply(result: ResultFields | ErrorReply): result is ErrorReply {

@@ -11,22 +11,12 @@ import { describeReachedLimit } from './take/limits.ts';
 
 /** The implementation of each read of a queue. A queue that does not exist reads as an empty one. */
 export const QUEUE_READ_HANDLERS = {
-  'queue.info'(database: QueueDatabase, command: ParsedOperation<'queue.info'>) {
-    const [{ queues }, { queue: name, group }] = [database, command];
-    const queue = queues.catalog.find(name);
-    const shown = queue ?? { ...NEW_QUEUE, name, ...UNSTORED_FIELDS };
-    if (group === null) return { found: queue !== null, ...summarizeQueue(database, shown) };
-    const info = {
-      found: queue !== null,
-      queue: name,
-      ...describeGroup(database, shown, group.text),
-    };
-    return (
-      queues.rules.findUpgradeError(queues, command) ?? {
-        ...info,
-        ...describeGroupLimit(database, shown, group.text),
-      }
-    );
+  'queue.info'(database: QueueDatabase, { queue: name, group }: ParsedOperation<'queue.info'>) {
+    const queue = database.queues.catalog.find(name);
+    const [found, shown] = [queue !== null, queue ?? { ...NEW_QUEUE, name, ...UNSTORED_FIELDS }];
+    if (group === null) return { found, ...summarizeQueue(database, shown) };
+    const counts = describeGroup(database, shown, group.text);
+    return { found, queue: name, ...counts, ...describeGroupLimit(database, shown, group.text) };
   },
   'queue.groups': listGroups,
   'queue.list'(database: QueueDatabase, { from, limit }: ParsedOperation<'queue.list'>) {

@@ -2,7 +2,6 @@
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { WireGroup } from '../../../protocol/client/queue-fields.ts';
-import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { isPaused } from '../groups/gates.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase } from '../store.ts';
@@ -26,10 +25,8 @@ export function describeGroup(database: QueueDatabase, queue: Queue, name: strin
 export function listGroups(
   database: QueueDatabase,
   command: ParsedOperation<'queue.groups'>,
-): GroupPage | ErrorReply {
+): GroupPage {
   const [{ queues }, { limit }, prefix] = [database, command, command.prefix ?? ''];
-  const error = queues.rules.findUpgradeError(queues, command);
-  if (error) return error;
   const queue = queues.catalog.find(command.queue);
   const from = sortNames([command.from ?? '', prefix]).at(-1) as string;
   if (queue === null) return { groups: [], next: null };

@@ -2,7 +2,6 @@
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { WireRecord } from '../../../protocol/client/queue-fields.ts';
-import type { ErrorReply } from '../../../protocol/client/request.ts';
 import { Raw } from '../../../protocol/msgpack/raw.ts';
 import type { ResultReply } from '../../../storage/queue-hooks.ts';
 import { findNextTick } from '../../../util/cron.ts';
@@ -31,11 +30,9 @@ type JobDetails = Omit<JobRecord, 'id' | 'state' | 'value' | 'attempts' | 'prior
 
 export function getJob(
   database: QueueDatabase,
-  { op, queue: name, job: id, key }: ParsedOperation<'queue.get'>,
-): { readonly job: JobRecord | null } | ErrorReply {
+  { queue: name, job: id, key }: ParsedOperation<'queue.get'>,
+): { readonly job: JobRecord | null } {
   const { queues } = database;
-  const error = queues.rules.findUpgradeError(queues, { op });
-  if (error) return error;
   const queue = queues.catalog.find(name);
   if (queue === null) return { job: null };
   const found = key
@@ -51,7 +48,7 @@ type JobPage = { readonly jobs: readonly JobRecord[]; readonly next: string | nu
 const EMPTY_PAGE: JobPage = { jobs: [], next: null };
 
 /** Returns one page of jobs. `next` is the `after` of the next page, or null. */
-export function listJobs(database: QueueDatabase, command: Listing): JobPage | ErrorReply {
+export function listJobs(database: QueueDatabase, command: Listing): JobPage {
   return finishSteps(listJobsInSteps(() => database, command));
 }
 
@@ -63,7 +60,7 @@ export function listJobs(database: QueueDatabase, command: Listing): JobPage | E
 export function* listJobsInSteps(
   getDatabase: () => QueueDatabase,
   command: Listing,
-): Generator<undefined, JobPage | ErrorReply> {
+): Generator<undefined, JobPage> {
   const { queue: name, state, offset, reverse, newestFirst } = command;
   let cursor = parseCursor(command.after);
   if (state === null || offset === 0) return readPage(getDatabase(), command, cursor);
@@ -88,10 +85,8 @@ export function* listJobsInSteps(
 export function listDeadLetters(
   database: QueueDatabase,
   command: ParsedOperation<'queue.dead'>,
-): { readonly jobs: readonly object[]; readonly more: boolean } | ErrorReply {
+): { readonly jobs: readonly object[]; readonly more: boolean } {
   const [{ queues }, { queue: name, limit }] = [database, command];
-  const error = queues.rules.findUpgradeError(queues, command);
-  if (error) return error;
   const queue = queues.catalog.find(name);
   if (queue === null) return { jobs: [], more: false };
   const found = listDead(queues, queue, command, limit + 1);
@@ -108,14 +103,8 @@ export function listDeadLetters(
   return { jobs, more: jobs.length < found.length };
 }
 
-function readPage(
-  database: QueueDatabase,
-  command: Listing,
-  cursor: Buffer | null,
-): JobPage | ErrorReply {
+function readPage(database: QueueDatabase, command: Listing, cursor: Buffer | null): JobPage {
   const { queues } = database;
-  const error = queues.rules.findUpgradeError(queues, command);
-  if (error) return error;
   const queue = queues.catalog.find(command.queue);
   if (queue === null) return EMPTY_PAGE;
   const { found, next } = findPage(queues, queue, command, cursor);

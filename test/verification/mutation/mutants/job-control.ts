@@ -71,13 +71,13 @@ export const JOB_CONTROL = {
   'get-misses-running-jobs': replace(recordsModule, {
     getJob: (getJob, database, command) => {
       const result = getJob(database, command);
-      return 'job' in result && result.job?.state === 'running' ? { job: null } : result;
+      return result.job?.state === 'running' ? { job: null } : result;
     },
   }),
   'jobs-are-listed-by-id': replace(recordsModule, {
     listJobs: (listJobs, database, command) => {
       const page = listJobs(database, command);
-      return 'jobs' in page ? { ...page, jobs: page.jobs.toSorted((a, b) => a.id - b.id) } : page;
+      return { ...page, jobs: page.jobs.toSorted((a, b) => a.id - b.id) };
     },
   }),
   'delays-ignore-the-wall-clock': replace(() => import('../../../../lib/kv/time/downtime.ts'), {

@@ -44,7 +44,7 @@ type LockTurn = {
 };
 
 /**
- * Implements `lock.wait` without its wait (lib/server/parked/lock-waits.ts). It searches backward for
+ * Implements `lock.wait` without its wait (lib/server/parked/repeated-reads.ts). It searches backward for
  * an older key, so each waiter finds a different one, and a release wakes only the next waiter.
  */
 export function readLockTurn(

@@ -6,9 +6,8 @@ import type { Applied } from '../../storage/state-machine.ts';
 import { type ClientMessage, isDisconnect, type LinkEvent } from '../../transport/network.ts';
 import { Admission } from '../admission/admission.ts';
 import type { ServiceContext } from '../context.ts';
-import { LockWaits } from '../parked/lock-waits.ts';
 import { ParkedReads } from '../parked/reads.ts';
-import { RemovalWaits } from '../parked/removal-waits.ts';
+import { RepeatedReads } from '../parked/repeated-reads.ts';
 import { ResultWaits } from '../parked/result-waits.ts';
 import { ParkedTable } from '../parked/table.ts';
 import { ParkedTakes } from '../parked/takes.ts';
@@ -82,8 +81,7 @@ export class RequestHandler {
   readonly #parked: ParkedTable;
   readonly #takes: ParkedTakes;
   readonly #results: ResultWaits;
-  readonly #lockWaits: LockWaits;
-  readonly #removalWaits: RemovalWaits;
+  readonly #repeated: RepeatedReads;
   readonly #sends: ChannelSends;
   readonly #wallClock: WallClockReports;
   readonly #gate: DowntimeGate;
@@ -121,12 +119,11 @@ export class RequestHandler {
     );
     const parkedReads = new ParkedReads(context, this.#parked, this.#admission);
     this.#results = new ResultWaits(context, parkedReads);
-    this.#lockWaits = new LockWaits(context, parkedReads);
-    this.#removalWaits = new RemovalWaits(context, parkedReads);
+    this.#repeated = new RepeatedReads(context, parkedReads);
     this.#readQueue = new ReadQueue(context, (pending, reply) => {
       const { op } = pending.request;
-      if (op === 'queue.lost') return this.#removalWaits.intercept(pending, reply);
-      return (op === 'lock.wait' ? this.#lockWaits : this.#results).intercept(pending, reply);
+      const isRepeated = op === 'lock.wait' || op === 'queue.lost';
+      return (isRepeated ? this.#repeated : this.#results).intercept(pending, reply);
     });
     this.#snapshots = new SnapshotRequests(context, (pending) => this.#reads.add([pending]));
     this.#reads = new ReadCoordinator(context, {
@@ -299,8 +296,8 @@ export class RequestHandler {
     this.#gate.onApplied();
     this.#takes.onApplied(batch.length === 0);
     this.#results.onApplied();
-    this.#removalWaits.onApplied();
-    this.#lockWaits.onApplied(batch);
+    this.#repeated.onRemovals();
+    this.#repeated.onChanges(batch);
     this.#planner.onApplied();
     this.#noticeRoom.onApplied();
     const { logger, stateMachine } = this.#context;

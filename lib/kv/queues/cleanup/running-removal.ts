@@ -57,7 +57,7 @@ export function countRemovals(queues: QueueStore, lease: number, count: number):
   leasesWithRemovals.add(lease);
 }
 
-/** Implements `queue.lost` without its wait (lib/server/parked/removal-waits.ts). */
+/** Implements `queue.lost` without its wait (lib/server/parked/repeated-reads.ts). */
 export function readLost(
   { queues }: QueueDatabase,
   { queue: name, lease, ids }: ParsedOperation<'queue.lost'>,

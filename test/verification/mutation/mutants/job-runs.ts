@@ -25,11 +25,11 @@ export const JOB_RUNS = {
 /** A bug that only a cluster shows. */
 export const LATE_ABORTS = {
   'removal-wakes-no-worker': replace(
-    () => import('../../../../lib/server/parked/removal-waits.ts'),
+    () => import('../../../../lib/server/parked/repeated-reads.ts'),
     {
-      RemovalWaits: (RemovalWaits) =>
-        class extends RemovalWaits {
-          override onApplied(): void {}
+      RepeatedReads: (RepeatedReads) =>
+        class extends RepeatedReads {
+          override onRemovals(): void {}
         },
     },
   ),

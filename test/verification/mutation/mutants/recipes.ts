@@ -26,12 +26,15 @@ export const LOCK_LIFE_CYCLE = {
         },
     },
   ),
-  'release-wakes-no-waiter': replace(() => import('../../../../lib/server/parked/lock-waits.ts'), {
-    LockWaits: (LockWaits) =>
-      class extends LockWaits {
-        override onApplied(): void {}
-      },
-  }),
+  'release-wakes-no-waiter': replace(
+    () => import('../../../../lib/server/parked/repeated-reads.ts'),
+    {
+      RepeatedReads: (RepeatedReads) =>
+        class extends RepeatedReads {
+          override onChanges(): void {}
+        },
+    },
+  ),
   'node-overlooks-older-keys': replace(() => import('../../../../lib/kv/operations/locks.ts'), {
     readLockTurn: (real, database, command) => real(database, { ...command, prefix: command.key }),
   }),

@@ -5,7 +5,7 @@ import type { Raw } from '../../protocol/msgpack/raw.ts';
 import { readString } from '../../protocol/msgpack/scan.ts';
 import { StorageError } from '../../util/errors.ts';
 import type { PendingRequest } from '../requests/pending.ts';
-import type { RequestContext } from '../requests/responder.ts';
+import { type RequestContext, runOrFail } from '../requests/responder.ts';
 
 /** The limit on the jobs that are read per event loop iteration, as for the replies to reads. */
 const JOB_BYTES_MAX = 1 << 20;
@@ -76,14 +76,11 @@ export class TakeReplies {
   #resume(): void {
     this.#jobBytes = 0;
     if (this.#waiting.length === 0) return;
-    try {
+    runOrFail(this.#context, () => {
       while (this.#waiting.length > 0 && this.#jobBytes < JOB_BYTES_MAX) {
         this.#send(this.#waiting.shift() as AppliedTake);
       }
-      this.#context.replies.flush();
-    } catch (error) {
-      this.#context.fail(error);
-    }
+    });
   }
 }
 

@@ -13,7 +13,7 @@ import type { Index, NodeId } from '../../raft/types.ts';
 import type { Admission } from '../admission/admission.ts';
 import { isBuiltIn } from '../requests/built-in.ts';
 import type { PendingRequest } from '../requests/pending.ts';
-import type { RequestContext } from '../requests/responder.ts';
+import { type RequestContext, runOrFail } from '../requests/responder.ts';
 import { canWaitOnLeader, findLeaderWait } from './limited-takes.ts';
 import { type ParkedKind, type ParkedTable, toRouteKey } from './table.ts';
 import { queueOf, TakeReplies } from './take-replies.ts';
@@ -341,15 +341,8 @@ export class ParkedTakes implements ParkedKind<WaitingTake> {
     this.#timers.get(line)?.();
     this.#timers.delete(line);
     if (delayMs === 0) return;
-    const cancel = this.#context.clock.after(delayMs, () => {
-      try {
-        this.#wakeLines([line]);
-        this.#context.replies.flush();
-      } catch (error) {
-        this.#context.fail(error);
-      }
-    });
-    this.#timers.set(line, cancel);
+    const wake = (): void => runOrFail(this.#context, () => this.#wakeLines([line]));
+    this.#timers.set(line, this.#context.clock.after(delayMs, wake));
   }
 
   #admitWrite(pending: PendingRequest): boolean {

@@ -13,14 +13,8 @@ export function logInterruptions(
   { role, term }: RaftStatus,
   reports: readonly InterruptionReport[],
 ): void {
-  const groups = new Map<string, InterruptionReport[]>();
-  for (const report of reports) {
-    if (role !== 'leader' || report.term !== term) continue;
-    const name = JSON.stringify({ ...report, id: undefined });
-    const group = groups.get(name);
-    if (group) group.push(report);
-    else groups.set(name, [report]);
-  }
+  const own = reports.filter((report) => role === 'leader' && report.term === term);
+  const groups = Map.groupBy(own, (report) => JSON.stringify({ ...report, id: undefined }));
   for (const group of groups.values()) {
     const first = group[0] as InterruptionReport;
     const ids = group.slice(0, IDS_MAX).map(({ id }) => id);

@@ -12,7 +12,7 @@ import type { Logger } from '../../util/logger.ts';
 import { rateLimited } from '../../util/logger.ts';
 import { HistorySpace } from '../admission/job-history.ts';
 import { Timer } from '../common/timer.ts';
-import type { RequestContext } from '../requests/responder.ts';
+import { type RequestContext, runOrFail } from '../requests/responder.ts';
 import type { WallClockReports } from './wall-clock-reports.ts';
 
 /** The most room that the leader grants. Above it, changes of the free space need no entry. */
@@ -56,13 +56,7 @@ export class NoticeRoom {
       intervalMs: LOG_INTERVAL_MS,
       now: clock.now,
     });
-    this.#timer = new Timer(clock, () => {
-      try {
-        this.onApplied();
-      } catch (error) {
-        context.fail(error);
-      }
-    });
+    this.#timer = new Timer(clock, () => runOrFail(context, () => this.onApplied()));
   }
 
   /** The proposal of an earlier term may have been lost. The first entry of a new term resumes the work. */

@@ -5,7 +5,7 @@ import type { UnplannedTick } from '../../storage/queue-hooks.ts';
 import { findCronProblem, findNextTick } from '../../util/cron.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import { Timer } from '../common/timer.ts';
-import type { RequestContext } from '../requests/responder.ts';
+import { type RequestContext, runOrFail } from '../requests/responder.ts';
 import type { WallClockReports } from './wall-clock-reports.ts';
 
 /** The limits on the ticks that are computed in one iteration of the event loop. */
@@ -29,13 +29,7 @@ export class TickPlanner {
     this.#context = context;
     this.#wallClock = wallClock;
     this.#logger = rateLimited(context.logger, { by: ['timeZone'], now: context.clock.now });
-    this.#timer = new Timer(context.clock, () => {
-      try {
-        this.onApplied();
-      } catch (error) {
-        context.fail(error);
-      }
-    });
+    this.#timer = new Timer(context.clock, () => runOrFail(context, () => this.onApplied()));
   }
 
   /** The plans of an earlier term may have been lost. */

@@ -261,3 +261,13 @@ export class RequestExceptions {
     return errorReply('FAILED', `${op} was applied, but its reply cannot be sent: ${reason}`);
   }
 }
+
+/** Runs the work of a timer and sends its replies. No stage of the pipeline surrounds it, so it stops the node itself if that fails. */
+export function runOrFail({ replies, fail }: RequestContext, task: () => void): void {
+  try {
+    task();
+    replies.flush();
+  } catch (error) {
+    fail(error);
+  }
+}

@@ -9,7 +9,7 @@ import { Timer } from '../common/timer.ts';
 import { WALL_STEP_MS, type WallClocks } from '../peers/peer-clocks.ts';
 import { changesJobs, type WallClockReports } from '../queues/wall-clock-reports.ts';
 import type { PendingRequest } from '../requests/pending.ts';
-import type { RequestContext } from '../requests/responder.ts';
+import { type RequestContext, runOrFail } from '../requests/responder.ts';
 
 const RETRY_MS = 20;
 
@@ -36,8 +36,7 @@ export class DowntimeGate {
     this.#timer = new Timer(context.clock, () => {
       // The core drops requests for clock entries during a transfer of the leadership.
       if (context.stateMachine.applied === context.getStatus()?.last) this.#logged = null;
-      this.#release();
-      context.replies.flush();
+      runOrFail(context, () => this.#release());
     });
   }
 

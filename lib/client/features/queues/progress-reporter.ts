@@ -9,7 +9,7 @@ const OP = 'queue.progress';
 const INTERVAL_MS = 100;
 
 /** A value that waits to be sent, and the promise of all the calls that it stands for. */
-type Report = { value: unknown; readonly done: Promise<void>; readonly resolve: () => void };
+type Report = PromiseWithResolvers<void> & { value: unknown };
 
 /** Sends the progress of one delivery, with one request in flight. A newer value replaces one that waits. */
 export class ProgressReporter {
@@ -42,11 +42,11 @@ export class ProgressReporter {
 
   /** Resolves when this value or a newer one has been stored, or has failed. */
   report(value: unknown): Promise<void> {
-    this.#waiting ??= createReport(value);
+    this.#waiting ??= { ...Promise.withResolvers<void>(), value };
     this.#waiting.value = value;
-    const { done } = this.#waiting;
+    const { promise } = this.#waiting;
     if (!this.#isBusy) void this.#sendNext();
-    return done;
+    return promise;
   }
 
   /** Sends the waiting value at once, so that it precedes the settlement, which does not wait for it. */
@@ -86,17 +86,10 @@ export class ProgressReporter {
   }
 
   #onError(reason: unknown, value: unknown): void {
-    if (isTransient(reason) && !this.#isSettling) this.#waiting ??= createReport(value);
+    if (isTransient(reason) && !this.#isSettling)
+      this.#waiting ??= { ...Promise.withResolvers<void>(), value };
     const onFailure = this.#onFailure;
     this.#onFailure = null;
     onFailure?.(reason);
   }
-}
-
-function createReport(value: unknown): Report {
-  let resolve = (): void => {};
-  const done = new Promise<void>((onDone) => {
-    resolve = onDone;
-  });
-  return { value, done, resolve };
 }

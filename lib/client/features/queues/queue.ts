@@ -14,7 +14,7 @@ import {
   NO_OPTIONS,
   type RequestOptions,
 } from '../../common/request.ts';
-import { byIds, purgeJobs, retryDeadLetters, runInPages } from './bulk.ts';
+import { byIds, planPurge, planRetry, runInPages } from './bulk.ts';
 import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
 import { resolveDelay } from './delay.ts';
 import { waitUntilIdle } from './idle.ts';
@@ -271,7 +271,7 @@ export class Queue<Value = unknown> {
     options: RequestOptions = NO_OPTIONS,
   ): Promise<{ readonly retried: number; readonly superseded?: number }> {
     checkOptions('queue.retry', options, REQUEST_OPTIONS);
-    return await retryDeadLetters(this.#queues, this.name, ids, options);
+    return await runInPages(this.#queues, 'queue.retry', this.name, options, planRetry(ids));
   }
 
   /**
@@ -289,7 +289,7 @@ export class Queue<Value = unknown> {
     const op = 'queue.promote';
     checkOptions(op, options, REQUEST_OPTIONS);
     const plan = byIds(op, typeof ids === 'number' ? [ids] : ids);
-    return { promoted: await runInPages(this.#queues, op, this.name, options, plan) };
+    return await runInPages(this.#queues, op, this.name, options, plan);
   }
 
   /**
@@ -304,20 +304,16 @@ export class Queue<Value = unknown> {
     ids: readonly number[] | number | { readonly key: string },
     options: RequestOptions = NO_OPTIONS,
   ): Promise<{ readonly removed: number }> {
-    checkOptions('queue.remove', options, REQUEST_OPTIONS);
-    rejectBareKey('queue.remove', ids);
+    const op = 'queue.remove';
+    checkOptions(op, options, REQUEST_OPTIONS);
+    rejectBareKey(op, ids);
     if (isOptionsObject(ids)) {
-      const args = { queue: this.name, key: resolveKey('queue.remove', ids) };
-      const { removed } = await this.#queues.inOrder('queue.remove', args, (send) =>
-        send(args, options, true),
-      );
+      const args = { queue: this.name, key: resolveKey(op, ids) };
+      const { removed } = await this.#queues.inOrder(op, args, (send) => send(args, options, true));
       return { removed: removed as number };
     }
-    const plan = byIds(
-      'queue.remove',
-      typeof ids === 'number' ? [ids] : (ids as readonly number[]),
-    );
-    return { removed: await runInPages(this.#queues, 'queue.remove', this.name, options, plan) };
+    const plan = byIds(op, typeof ids === 'number' ? [ids] : (ids as readonly number[]));
+    return await runInPages(this.#queues, op, this.name, options, plan);
   }
 
   /**
@@ -347,7 +343,7 @@ export class Queue<Value = unknown> {
       ...(group && { group }),
       keepRepeating: keepRepeating ?? true,
     };
-    return await purgeJobs(this.#queues, this.name, wanted, others);
+    return await runInPages(this.#queues, op, this.name, others, planPurge(wanted));
   }
 
   /**

@@ -56,10 +56,9 @@ export async function run(args: Args): Promise<number> {
     } else if (shown) return await showJob(client.queue(name), shown, isJson);
     else if (options.result)
       return await printResult(client.queue(name), { id: options.result }, options, target);
-    else if (options.promote) return await promoteJobs(client.queue(name), options.promote, isJson);
-    else if (options.remove) return await removeJobs(client.queue(name), options.remove, isJson);
+    else if (action === 'promote' || action === 'remove' || action === 'retry')
+      return await changeJobs(client.queue(name), action, options[action] ?? [], isJson);
     else if (removedKey) return await removeByKey(client.queue(name), removedKey, isJson);
-    else if (options.retry) return await retryJobs(client.queue(name), options.retry, isJson);
     else if (options.groups) await showGroups(client.queue(name), options);
     else if (action === 'group' || action === 'counts')
       await showGroup(client, client.queue(name), options);
@@ -151,35 +150,30 @@ function warnOfMissingJob(queue: Queue, wanted: number | string): void {
   warn(`raftmq: the queue ${toJson(queue.name)} has no ${problem}`);
 }
 
-async function removeJobs(queue: Queue, ids: readonly number[], isJson: boolean): Promise<number> {
-  const result = await queue.remove(ids);
-  const missing = new Set(ids).size - result.removed;
-  printLine(isJson ? toJson(result) : `removed ${plural(result.removed, 'job')}`);
-  if (missing > 0)
-    warn(`raftmq: the queue ${toJson(queue.name)} did not have ${missing} of the jobs`);
-  return missing > 0 ? 1 : 0;
-}
+/** The method for each flag that names jobs, and what it calls those that it finds. */
+const JOB_ACTIONS = {
+  promote: ['promote', 'delayed jobs; to list them, use --state delayed'],
+  remove: ['remove', 'jobs'],
+  retry: ['retryDead', 'dead letters; to list them, use --state dead'],
+} as const;
 
-async function promoteJobs(queue: Queue, ids: readonly number[], isJson: boolean): Promise<number> {
-  const result = await queue.promote(ids);
-  const missing = new Set(ids).size - result.promoted;
-  printLine(isJson ? toJson(result) : `promoted ${plural(result.promoted, 'job')}`);
+async function changeJobs(
+  queue: Queue,
+  action: keyof typeof JOB_ACTIONS,
+  ids: readonly number[],
+  isJson: boolean,
+): Promise<number> {
+  const [method, kind] = JOB_ACTIONS[action];
+  const result = await queue[method](ids);
+  const [changed = 0, superseded = 0] = Object.values(result);
+  const missing = new Set(ids).size - changed - superseded;
+  const text =
+    action === 'retry'
+      ? describeRetry(changed, superseded)
+      : `${action}d ${plural(changed, 'job')}`;
+  printLine(isJson ? toJson(result) : text);
   if (missing > 0)
-    warn(
-      `raftmq: the queue ${toJson(queue.name)} did not have ${missing} of the delayed jobs; to list them, use --state delayed`,
-    );
-  return missing > 0 ? 1 : 0;
-}
-
-async function retryJobs(queue: Queue, ids: readonly number[], isJson: boolean): Promise<number> {
-  const result = await queue.retryDead(ids);
-  const { retried, superseded = 0 } = result;
-  const missing = new Set(ids).size - retried - superseded;
-  printLine(isJson ? toJson(result) : describeRetry(retried, superseded));
-  if (missing > 0)
-    warn(
-      `raftmq: the queue ${toJson(queue.name)} did not have ${missing} of the dead letters; to list them, use --state dead`,
-    );
+    warn(`raftmq: the queue ${toJson(queue.name)} did not have ${missing} of the ${kind}`);
   return missing + superseded > 0 ? 1 : 0;
 }
 

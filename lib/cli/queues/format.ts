@@ -10,37 +10,34 @@ import { formatKey } from '../format/reply.ts';
 import { formatTable } from '../terminal.ts';
 import { formatFlags } from './field-flags.ts';
 
-const HEADER = ['QUEUE', 'READY', 'RUNNING', 'DELAYED', 'DEAD', 'BYTES', 'OLDEST'];
-const CRASH_HEADER = ['SUSPECTS', 'CRASHED'];
+/** The title and the cell of a column. One with a condition appears only if a queue has something to show in it. */
+type Column = readonly [string, (info: QueueInfo) => unknown, ((info: QueueInfo) => unknown)?];
+
+const hasCrashes = ({ suspects, crashed }: QueueInfo): unknown => suspects || crashed;
+const COLUMNS: readonly Column[] = [
+  ['QUEUE', (it) => formatKey(it.name) + formatRestriction(it)],
+  ['READY', (it) => it.ready],
+  ['RUNNING', (it) => it.running],
+  ['DELAYED', (it) => it.delayed],
+  ['DEAD', (it) => it.dead],
+  ['BYTES', (it) => it.bytes],
+  ['OLDEST', (it) => (it.ready === 0 ? '-' : formatSeconds(it.ageMs))],
+  ['SUSPECTS', (it) => it.suspects, hasCrashes],
+  ['CRASHED', (it) => it.crashed, hasCrashes],
+  ['COMPLETED', (it) => (it.keepCompleted ? it.completed : '-'), (it) => it.keepCompleted],
+  ['HELD', (it) => it.held, (it) => it.held],
+  ['UNFORWARDED', (it) => it.unforwarded, (it) => it.unforwarded],
+];
 /** Longer values are truncated. */
 const VALUE_LENGTH_MAX = 200;
 
 /** A label and its text. The text is undefined if the job lacks the field. */
 type Fact = readonly [label: string, text: string | undefined];
 
-/** The columns after `HEADER` appear only if a queue has something to show in them. */
 export function formatCounts(queues: readonly QueueInfo[]): readonly string[] {
-  const hasCrashes = queues.some(({ suspects, crashed }) => suspects || crashed);
-  const hasCompleted = queues.some(({ keepCompleted }) => keepCompleted);
-  const hasHeld = queues.some(({ held }) => held);
-  const hasUnforwarded = queues.some(({ unforwarded }) => unforwarded);
-  const rows = queues.map(({ name, ready, running, delayed, dead, bytes, ...info }) => [
-    formatKey(name) + formatRestriction(info),
-    ...[ready, running, delayed, dead, bytes].map(String),
-    ready === 0 ? '-' : formatSeconds(info.ageMs),
-    ...(hasCrashes ? [info.suspects, info.crashed].map((count) => `${count ?? 0}`) : []),
-    ...(hasCompleted ? [info.keepCompleted ? `${info.completed}` : '-'] : []),
-    ...(hasHeld ? [`${info.held}`] : []),
-    ...(hasUnforwarded ? [`${info.unforwarded ?? 0}`] : []),
-  ]);
-  const header = [
-    ...HEADER,
-    ...(hasCrashes ? CRASH_HEADER : []),
-    ...(hasCompleted ? ['COMPLETED'] : []),
-    ...(hasHeld ? ['HELD'] : []),
-    ...(hasUnforwarded ? ['UNFORWARDED'] : []),
-  ];
-  return formatTable([header, ...rows]);
+  const columns = COLUMNS.filter(([, , isShown]) => !isShown || queues.some(isShown));
+  const rows = queues.map((info) => columns.map(([, cell]) => `${cell(info) ?? 0}`));
+  return formatTable([columns.map(([title]) => title), ...rows]);
 }
 
 /** Formats the counts, totals and settings of one queue. */
@@ -66,7 +63,7 @@ function explainWaits({ held, unforwarded, deadLetterQueue }: QueueInfo): readon
 function formatRestriction({ paused, limitedBy }: Pick<QueueInfo, 'paused' | 'limitedBy'>): string {
   if (paused) return ' (paused)';
   if (limitedBy === undefined) return '';
-  return ` (limited by ${limitedBy === 'rateLimit' ? 'rate-limit' : 'max-running'})`;
+  return ` (limited by ${limitedBy.replace(/[A-Z]/g, '-$&').toLowerCase()})`;
 }
 
 export function formatSettings(settings: QueueSettings): string {

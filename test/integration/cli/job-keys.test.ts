@@ -120,6 +120,8 @@ test.serial('queues counts suspects, and shows the crashes of a job', async (t) 
   const info = { ...(await queue.info()), suspects: 0 };
   t.regex(formatCounts([{ ...info, crashed: 3 }]).join('\n'), / s +0 +3$/);
   t.notRegex(formatCounts([info]).join('\n'), /SUSPECTS/);
+  const limited = formatCounts([{ ...info, limitedBy: 'rateLimitPerGroup' }]);
+  t.regex(limited.join('\n'), /^poison \(limited by rate-limit-per-group\)/m);
 });
 
 test('keys, groups, names of workers and reasons cannot control the terminal', (t) => {

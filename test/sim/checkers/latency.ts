@@ -1,3 +1,10 @@
+import { parseCommand } from '../../../lib/protocol/client/command.ts';
+import {
+  decodeRequest,
+  encodeRequest,
+  type Request,
+} from '../../../lib/protocol/client/request.ts';
+import { committedVersion } from '../../../lib/raft/state/configurations.ts';
 import type { Index, Millis } from '../../../lib/raft/types.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
@@ -45,6 +52,8 @@ const EXPECTED_ERRORS: readonly string[] = ['COMPACTED', 'LEASE_EXPIRED'];
 /** Injects single faults into a healed cluster, and checks latency and availability after each. */
 export async function checkAvailability(cluster: FullCluster): Promise<void> {
   const prng = derivePrng(cluster.sim.plan.seed, 'service');
+  // A wrong clock is a fault too: two nodes that have just started wait for a third to decide.
+  for (const { host } of cluster.sim.nodes) host.wallErrorMs = 0;
   await checkLatency(cluster, cluster.healthy);
   await cluster.waitUntilReady();
   const hasFollower = cluster.healthy.length > 1;
@@ -137,6 +146,9 @@ async function checkRequestsSucceed(
   const pendingBefore = clients.pendingCount;
   // A follower applies a machine's initial state after the leader has acknowledged it.
   const lacksMachine = nodes.some(({ stateMachine }) => stateMachine?.enabledMachineVersion === 0);
+  const version = Math.min(
+    ...nodes.map(({ state }) => (state ? committedVersion(state) : Infinity)),
+  );
   const prng = derivePrng(plan.seed, 'asked', operationsBefore);
   const requestIds: number[] = [];
   for (let i = 0; i < count; i += 1) {
@@ -161,11 +173,24 @@ async function checkRequestsSucceed(
   const allowed = [...EXPECTED_ERRORS, ...leaderErrors, ...(mayBeBusy ? ['BUSY'] : [])];
   for (const { id, ask, answer } of clients.operations.slice(operationsBefore)) {
     const codes = [...allowed, ...expectedErrors(ask, lacksMachine)];
+    if (answer.kind === 'rejected' && needsNewerVersion(ask, version))
+      codes.push('BAD_REQUEST', 'UNKNOWN_OP');
     const isAllowed = answer.kind === 'rejected' && codes.includes(answer.code);
     if (answer.kind === 'ok' || isAllowed || !requestIds.includes(id)) continue;
     const result = JSON.stringify(answer);
     throw new Violation('service', `request ${id} ended with ${result} in a healthy cluster`);
   }
+}
+
+/** A member of the previous release that stays down keeps the cluster at that release's version. */
+function needsNewerVersion(request: unknown, version: number): boolean {
+  const { op, ...args } = request as { readonly op: string };
+  const parsed = parseCommand(
+    decodeRequest(encodeRequest(1, op, args)) as Request,
+    undefined,
+    version,
+  );
+  return 'ok' in parsed && parsed.requiresVersion !== undefined;
 }
 
 /**

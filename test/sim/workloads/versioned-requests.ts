@@ -55,7 +55,8 @@ export function expectedErrors(request: unknown, lacksMachine = false): readonly
   const parts = Array.isArray(fields.then) ? fields.then : [fields];
   const queueErrors = parts.flatMap(({ op }) => QUEUE_ERRORS[op] ?? []);
   // A job with a group cannot be replaced. The model of the queues checks which jobs have one.
-  if (parts.some((part: QueueRequest) => part.replace)) queueErrors.push('BAD_REQUEST');
+  if (parts.some((part: QueueRequest) => part.replace ?? part.repeat))
+    queueErrors.push('BAD_REQUEST');
   if (queueErrors.length > 0) return queueErrors;
   const mayFindString = parts.some(
     ({ op, key = '' }) => op === 'increment' && !COUNTERS.includes(key),

@@ -31,10 +31,7 @@ emails.work(async ({ value, attempt, signal }) => {
 });
 
 // The cluster stores this monthly job. Its key keeps it to one, however many replicas publish it.
-await emails.publish(
-  { to: 'team@example.com' },
-  { key: 'digest', repeat: { cron: '0 8 1 * *' } },
-);
+await emails.publish({ to: 'team@example.com' }, { key: 'digest', repeat: { cron: '0 8 1 * *' } });
 
 // The lock lets only one replica at a time write the report.
 async function writeReport() {

@@ -150,7 +150,9 @@ export const INSPECTING: readonly Scenario[] = [
   },
   {
     row: '`remove(id)`',
-    differences: ['It also [cancels a running job](queues.md#cancelling-a-job), which BullMQ refuses'],
+    differences: [
+      'It also [cancels a running job](queues.md#cancelling-a-job), which BullMQ refuses',
+    ],
     async script(s) {
       const id = await s.add('a');
       await s.add('b', { jobId: 'k' }, { key: 'k' });

@@ -42,33 +42,25 @@ export type MachineSystem = SystemUnderTest<MachineRequest> & {
   explain(violation: string): string;
 };
 
-/** The code that nodes run before they get `machine`, and the order in which they get it. */
-export type Rollout = {
-  /** The code that creates the cluster. */
-  readonly first: AnyMachine;
-  /** Returns the code with which a node starts. */
-  select(plan: Plan, node: number): AnyMachine;
-};
-
-const UPGRADE_PROBABILITY = 0.05;
 const DRAWS_MAX = 1000;
 
-/** Makes a machine a system under test. A replay of the committed log is its model. */
+/**
+ * Makes a machine a system under test. A replay of the committed log is its model.
+ *
+ * @param audits The record of each run, which the systems of several versions of a machine can share.
+ */
 export function createMachineSystem(
   machine: AnyMachine,
   checks: MachineChecks,
-  rollout?: Rollout,
+  audits = new WeakMap<Plan, Audit>(),
 ): MachineSystem {
-  const audits = new WeakMap<Plan, Audit>();
   let audit = new Audit();
   return {
-    openMachine: (_, plan, node = 0) => {
-      audit = audits.get(plan) ?? new Audit();
-      audits.set(plan, audit);
-      const code = rollout?.select(plan, node) ?? machine;
-      return new AuditedAdapter(code, createOptions(code, SILENT), audit);
+    openMachine: (_, plan) => {
+      audit = audits.getOrInsertComputed(plan, () => new Audit());
+      return new AuditedAdapter(machine, createOptions(machine, SILENT), audit);
     },
-    asking: () => createWorkload(rollout?.first ?? machine, checks, machine.version ?? 1),
+    asking: () => createWorkload(machine, checks),
     checkHistory: (history, plan) =>
       checkRealTime(history.operations) ??
       checkReplay(machine, checks, history, audits.get(plan) ?? new Audit()),
@@ -115,7 +107,6 @@ function drawAcceptedCall(
 function createWorkload(
   machine: AnyMachine,
   { generate }: MachineChecks,
-  newestVersion: number,
 ): Workload<MachineRequest> {
   const { name: machineName, version = 1, commands, queries = {} } = machine;
   const enable = {
@@ -129,9 +120,6 @@ function createWorkload(
   return {
     draw: (prng) => {
       if (!isEnabled) return enable;
-      // Once the newest version is in effect, this request is a barrier.
-      if (newestVersion > version && prng.happens(UPGRADE_PROBABILITY))
-        return { op: enable.op, machine: machineName, version: newestVersion };
       const { name, input } = drawAcceptedCall(machine, generate, prng);
       const isCommand = Object.hasOwn(commands, name);
       if (!isCommand && !Object.hasOwn(queries, name)) {

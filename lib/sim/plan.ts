@@ -123,7 +123,6 @@ function generateBasePlan(
     network: generateNetwork(prng, electionMsMax),
     disk: generateDisk(prng, electionMsMax),
     snapshots: generateSnapshots(prng),
-    database: generateDatabase(derivePrng(seed, 'database')),
     /** The maximum relative clock drift, in either direction. */
     drift: prng.pick([0.001, 0.02, 0.1]),
     clients: generateClients(prng, electionMsMax),
@@ -272,21 +271,6 @@ function generateDisk(prng: Prng, electionMsMax: number) {
     segmentBytes: prng.pick([2048, 8192, 65_536]),
     /** The idle time after which the log writes a marker to confirm its last batch. */
     idleMs: prng.pick([5, 50]),
-  };
-}
-
-/** Generates limits that are small enough for a short run to reach. */
-function generateDatabase(prng: Prng) {
-  return {
-    /** The number of rarely written keys, besides the few that the clients contend for. */
-    coldKeys: prng.pick([0, 60, 60, 300]),
-    /** The number of changes that are kept for watches. */
-    historyRevs: prng.pick([3, 10, 50]),
-    writeBack: {
-      rows: prng.pick([4, 4, 16]),
-      bytes: 64 * 1024,
-      generationBytes: prng.pick([1024, 4096]),
-    },
   };
 }
 

@@ -1,11 +1,8 @@
+import type { Audit } from '../../lib/machine/audit.ts';
 import { type AnyMachine, checkDefinition, defineMachine } from '../../lib/machine/definition.ts';
 import { decodeResult, encodeInput } from '../../lib/machine/messages.ts';
 import type { History } from '../../lib/sim/history/operation.ts';
-import {
-  createMachineSystem,
-  type GeneratedCall,
-  type Rollout,
-} from '../../lib/sim/machine-system.ts';
+import { createMachineSystem, type GeneratedCall } from '../../lib/sim/machine-system.ts';
 import type { Plan } from '../../lib/sim/plan.ts';
 import { derivePrng, type Prng } from '../../lib/sim/prng.ts';
 import type { Workload } from '../../lib/sim/system-under-test.ts';
@@ -107,11 +104,40 @@ const faulty = [
   createVersion2(() => JSON.parse('')),
 ];
 
-const replayedSystem: BuiltInSystem = createMachineSystem(
-  corrected,
-  { generate, invariant: hasEachSeatOnce },
-  createRollout(checkDefinition(seats), faulty, corrected),
-);
+const UPGRADE_PROBABILITY = 0.05;
+
+const first = checkDefinition(seats);
+const audits = new WeakMap<Plan, Audit>();
+const selectCode = createRollout(first, faulty, corrected);
+
+function createSystem(code: AnyMachine): BuiltInSystem {
+  return createMachineSystem(code, { generate, invariant: hasEachSeatOnce }, audits);
+}
+
+const replayedSystem: BuiltInSystem = {
+  ...createSystem(corrected),
+  openMachine: (tables, plan, node = 0) =>
+    createSystem(selectCode(plan, node)).openMachine(tables, plan),
+  asking: (plan) => addUpgrades(createSystem(first).asking(plan)),
+};
+
+/** Asks for the corrected version once the first is enabled. When that is in effect, the request is a barrier. */
+function addUpgrades(workload: Workload<unknown>): Workload<unknown> {
+  const op = 'machine.enable';
+  let isEnabled = false;
+  return {
+    ...workload,
+    draw: (prng, id, client) =>
+      isEnabled && prng.happens(UPGRADE_PROBABILITY)
+        ? { op, machine: first.name, version: corrected.version }
+        : workload.draw(prng, id, client),
+    learn(client, request, result) {
+      workload.learn(client, request, result);
+      if (result.kind === 'ok' && (request as { readonly op: string }).op === op) isEnabled = true;
+      if (result.kind === 'rejected' && result.code === 'NOT_READY') isEnabled = false;
+    },
+  };
+}
 
 /** Few keys, so that the clients repeat their own and each other's. */
 const IDEMPOTENCY_KEYS = 3;
@@ -142,19 +168,16 @@ function createRollout(
   first: AnyMachine,
   faulty: readonly AnyMachine[],
   corrected: AnyMachine,
-): Rollout {
+): (plan: Plan, node: number) => AnyMachine {
   const stagesByRun = new WeakMap<Plan, Map<number, number>>();
-  return {
-    first,
-    select(plan, node) {
-      // A node that joins must run the version in effect, which is up to its operator.
-      if (plan.spares.length > 0) return corrected;
-      const stages = stagesByRun.get(plan) ?? new Map<number, number>();
-      stagesByRun.set(plan, stages);
-      const prng = derivePrng(plan.seed, 'rollout', node, stages.get(node) ?? 0);
-      const stage = (stages.get(node) ?? -1) + prng.pick([1, 2, 2, 3]);
-      stages.set(node, stage);
-      return [first, prng.pick(faulty)][stage] ?? corrected;
-    },
+  return (plan, node) => {
+    // A node that joins must run the version in effect, which is up to its operator.
+    if (plan.spares.length > 0) return corrected;
+    const stages = stagesByRun.get(plan) ?? new Map<number, number>();
+    stagesByRun.set(plan, stages);
+    const prng = derivePrng(plan.seed, 'rollout', node, stages.get(node) ?? 0);
+    const stage = (stages.get(node) ?? -1) + prng.pick([1, 2, 2, 3]);
+    stages.set(node, stage);
+    return [first, prng.pick(faulty)][stage] ?? corrected;
   };
 }

@@ -1,19 +1,16 @@
 import { SnapshottableKvStateMachine } from '../../lib/kv/snapshot-support.ts';
-import type {
-  KvCondition,
-  KvExpectation,
-  KvRequest,
-  OperationResult,
-} from '../../lib/sim/history/operation.ts';
+import type { OperationResult } from '../../lib/sim/history/operation.ts';
 import { checkWitness } from '../../lib/sim/history/witness.ts';
 import type { ClientsPlan, Plan } from '../../lib/sim/plan.ts';
 import type { Prng } from '../../lib/sim/prng.ts';
 import type { Workload } from '../../lib/sim/system-under-test.ts';
 import { SharedSessions } from '../../lib/sim/workloads/shared-sessions.ts';
 import type { ExpiringSystem } from './checkers/long-expiry.ts';
+import { readDatabasePlan } from './database-plan.ts';
 import { openInMemory } from './env/database-memory.ts';
 import type { FileTables } from './env/file-tables.ts';
 import { DatabaseModel } from './history/database-model.ts';
+import type { KvCondition, KvExpectation, KvRequest } from './history/kv-request.ts';
 import { checkQueueResults, hideQueueResults } from './history/queue-results.ts';
 import type { BuiltInSystem } from './simulation.ts';
 import { generateColdKeyRequest } from './workloads/cold-keys.ts';
@@ -29,8 +26,14 @@ const GROUP_SHARE = 0.2;
 
 /** raftmq's key-value database as a system under test. */
 export const kvSystem: BuiltInSystem<KvRequest> = {
-  openMachine: (tables, { database: { historyRevs: revs, writeBack } }) =>
-    openInMemory(tables as FileTables, { ...LIMITS, history: { revs, bytes: 1 << 20 } }, writeBack),
+  openMachine(tables, plan) {
+    const { historyRevs: revs, writeBack } = readDatabasePlan(plan);
+    return openInMemory(
+      tables as FileTables,
+      { ...LIMITS, history: { revs, bytes: 1 << 20 } },
+      writeBack,
+    );
+  },
   asking: (plan) => new KvWorkload(plan),
   checkHistory: (history) => {
     const [violation] = checkWitness(hideQueueResults(history), new DatabaseModel());
@@ -99,10 +102,11 @@ class KvWorkload implements Workload<KvRequest> {
   /** The granted leases, newest first. */
   readonly #leases: number[] = [];
 
-  constructor({ clients, database }: Plan, queueRequests?: QueueRequests) {
+  constructor(plan: Plan, queueRequests?: QueueRequests) {
+    const { clients } = plan;
     this.#queueRequests = queueRequests;
     this.#plan = clients;
-    this.#coldKeys = database.coldKeys;
+    this.#coldKeys = readDatabasePlan(plan).coldKeys;
     if (!clients.hasSessions) return;
     const open = { op: 'session.open', ttl: clients.ttlMs };
     this.sessions = new SharedSessions<KvRequest>(open, ({ op }) => WRITES.includes(op));

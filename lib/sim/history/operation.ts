@@ -1,51 +1,3 @@
-export type KvExpectation = {
-  readonly value?: unknown;
-  readonly rev?: number;
-  readonly created?: number;
-  readonly absent?: true;
-};
-export type KvCondition = { readonly key: string; readonly expect: KvExpectation };
-
-/**
- * A request to the key-value database. Each string that a run writes is unique and identifies its write.
- */
-export type KvRequest = {
-  readonly op: string;
-  readonly key?: string;
-  readonly value?: unknown;
-  readonly expect?: KvExpectation;
-  readonly prefix?: string;
-  readonly from?: string;
-  readonly to?: string;
-  readonly limit?: number;
-  readonly since?: number;
-  readonly read?: 'linearizable' | 'lease' | 'stale';
-  readonly atLeast?: number;
-  readonly if?: readonly KvCondition[];
-  readonly then?: readonly KvRequest[];
-  readonly else?: readonly KvRequest[];
-  readonly by?: number;
-  readonly all?: boolean;
-  readonly reverse?: boolean;
-  readonly keysOnly?: boolean;
-  readonly countOnly?: boolean;
-  readonly withTtl?: boolean;
-  readonly withLeases?: boolean;
-  readonly lease?: number | 'keep';
-  readonly unused?: boolean;
-  readonly ifFree?: boolean;
-  readonly deleteKey?: string;
-  readonly rev?: number;
-  readonly ttl?: number;
-  readonly session?: number;
-  readonly seq?: number;
-  readonly acked?: number;
-  readonly follows?: number;
-  readonly behind?: number | readonly number[] | readonly [first: number, bits: Uint8Array];
-  readonly offer?: number;
-  readonly offeredAt?: number;
-};
-
 /** The fields of a reply, which may include `ok`. */
 export type ReplyFields = { readonly [field: string]: unknown };
 
@@ -58,7 +10,7 @@ export type OperationResult =
   | { readonly kind: 'unknown' };
 
 /** One client request, from its call to its result. */
-export type Operation<A = KvRequest> = {
+export type Operation<A = unknown> = {
   /** Unique within a run. It is stored in the log, so that each entry identifies its operation. */
   readonly id: number;
   /** The client, which has at most one operation in progress. */
@@ -74,7 +26,7 @@ export type Operation<A = KvRequest> = {
 };
 
 /** A committed log entry. `id` is null unless a client sent it, and `ask` unless it is a request. */
-export type CommittedEntry<A = KvRequest> = {
+export type CommittedEntry<A = unknown> = {
   /** For a clock entry, the elapsed time that it records. */
   readonly clockMs?: number;
   /** For a clock entry, the wall clock of the leader, if it records that. */
@@ -91,10 +43,10 @@ export type CommittedEntry<A = KvRequest> = {
 };
 
 /** In the simulator's own scenarios, a no-op entry can have the revision to which a restore skips. */
-export type DecodedEntry<A = KvRequest> = CommittedEntry<A> & { readonly skipsToRev?: number };
+export type DecodedEntry<A = unknown> = CommittedEntry<A> & { readonly skipsToRev?: number };
 
 /** The operations that clients observed in a run, and the committed log from index 1. */
-export type History<A = KvRequest> = {
+export type History<A = unknown> = {
   readonly operations: readonly Operation<A>[];
   readonly committed: readonly CommittedEntry<A>[];
 };

@@ -1,8 +1,9 @@
 import { setImmediate as nextTask } from 'node:timers/promises';
 import test from 'ava';
 import { clientError } from '../../../lib/client/common/request.ts';
-import type { KvRequest, Operation, ReplyFields } from '../../../lib/sim/history/operation.ts';
+import type { Operation, ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
+import type { KvRequest } from '../../sim/history/kv-request.ts';
 import { computeCapacity } from './capacity.ts';
 import { checkLevels, checkMemoryGrowth } from './checks/levels.ts';
 import { LockHolders } from './checks/lock-holders.ts';
@@ -93,7 +94,9 @@ test('the check of a stalled client reports a node that grows by more than is pl
 });
 
 /** Creates operations that do not overlap. A null reply is an unknown outcome. */
-function sequential(...calls: readonly (readonly [KvRequest, ReplyFields | null])[]): Operation[] {
+function sequential(
+  ...calls: readonly (readonly [KvRequest, ReplyFields | null])[]
+): Operation<KvRequest>[] {
   return calls.map(([request, reply], id) => ({
     id,
     client: id,

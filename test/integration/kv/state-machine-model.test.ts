@@ -10,10 +10,10 @@ import { decodeRepliesWithRawValues } from '../../../lib/protocol/client/stored-
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
 import { makeEntry } from '../../../lib/raft/log/entry.ts';
 import { MemoryTables } from '../../../lib/sim/env/tables-memory.ts';
-import type { KvRequest } from '../../../lib/sim/history/operation.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
 import { type Applied, expandApplied } from '../../../lib/storage/state-machine.ts';
 import { DatabaseModel } from '../../sim/history/database-model.ts';
+import type { KvRequest } from '../../sim/history/kv-request.ts';
 import { generateVersionedRequest } from '../../sim/workloads/versioned-requests.ts';
 import fc from '../../support/fast-check.ts';
 import { generatedEntries } from '../../support/generated-log.ts';

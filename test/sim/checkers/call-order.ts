@@ -6,11 +6,11 @@ import { isDeepStrictEqual } from 'node:util';
 import { NEWEST_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 import {
   formatRequest,
-  type KvRequest,
   type OperationResult,
   type ReplyFields,
 } from '../../../lib/sim/history/operation.ts';
 import { DatabaseModel } from '../history/database-model.ts';
+import type { KvRequest } from '../history/kv-request.ts';
 
 export type EndedCall = { readonly request: KvRequest; readonly result: OperationResult };
 

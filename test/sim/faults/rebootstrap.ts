@@ -1,10 +1,10 @@
 import { committedClusterId } from '../../../lib/raft/state/configurations.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
-import type { KvRequest } from '../../../lib/sim/history/operation.ts';
 import { applyPlanChanges, type Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng } from '../../../lib/sim/prng.ts';
 import { invariant, Violation } from '../../../lib/sim/violation.ts';
 import type { FullNode } from '../env/node.ts';
+import type { KvRequest } from '../history/kv-request.ts';
 import { FullSimulation } from '../simulation.ts';
 
 /** The deadline for each step in the re-created cluster. */

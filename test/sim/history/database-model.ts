@@ -5,12 +5,11 @@ import { hasFeature } from '../../../lib/raft/membership/cluster-version.ts';
 import type {
   DecodedEntry,
   Freshness,
-  KvCondition,
-  KvRequest,
   ReplayModel,
   ReplyFields,
 } from '../../../lib/sim/history/operation.ts';
 import { ClusterTimeModel } from './cluster-time.ts';
+import type { KvCondition, KvRequest } from './kv-request.ts';
 import { QueueModel } from './queue-model.ts';
 
 /** The lease of a key, or the cluster time at which its own TTL expires. */
@@ -139,7 +138,7 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
     if (clockMs !== undefined) this.pass(clockMs, wallMs, entry.latestWallMs);
     if (history !== undefined) this.begin(history);
     if (version !== undefined) this.enable(version);
-    return ask && this.apply(ask, index);
+    return ask === null ? null : this.apply(ask as KvRequest, index);
   }
 
   /** Applies the write at `index`, and returns its reply without the `ok` field. */

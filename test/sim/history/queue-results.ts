@@ -6,6 +6,7 @@ import {
   type ReplyFields,
 } from '../../../lib/sim/history/operation.ts';
 import { DatabaseModel } from './database-model.ts';
+import type { KvRequest } from './kv-request.ts';
 import { matchesQueueRead, QUEUE_READS } from './queue-reads.ts';
 import { asTaken, isTooNewFor, type QueueRequest, type TakenJob } from './queue-request.ts';
 import type { ModelState } from './queue-state.ts';
@@ -18,17 +19,24 @@ import { listUnplannedTicks } from './queue-times.ts';
 const OPS: readonly string[] = ['queue.take', ...QUEUE_READS];
 
 /** A read, which must match the state after some entry from `firstIndex` on. */
-type Read = { readonly read: Operation; readonly reply: ReplyFields; readonly firstIndex: number };
+type Read = {
+  readonly read: Operation<KvRequest>;
+  readonly reply: ReplyFields;
+  readonly firstIndex: number;
+};
 
 /** Returns the history with unknown outcomes for the operations that `checkQueueResults` checks. */
-export function hideQueueResults({ operations, committed }: History): History {
-  const hide = (operation: Operation): Operation =>
+export function hideQueueResults({
+  operations,
+  committed,
+}: History<KvRequest>): History<KvRequest> {
+  const hide = (operation: Operation<KvRequest>): Operation<KvRequest> =>
     OPS.includes(operation.ask.op) ? { ...operation, answer: { kind: 'unknown' } } : operation;
   return { operations: operations.map(hide), committed };
 }
 
 /** Compares the takes and the reads of queues with the log. Returns the first violation, or null. */
-export function checkQueueResults({ operations, committed }: History): string | null {
+export function checkQueueResults({ operations, committed }: History<KvRequest>): string | null {
   const checked = operations.filter(({ ask }) => OPS.includes(ask.op));
   if (checked.length === 0) return null;
   const takes = checked.filter(isTake);
@@ -75,7 +83,10 @@ function describeRead({ read, reply, firstIndex }: Read, end: string): string {
 }
 
 /** A read must see every write that was acknowledged before its call. */
-function toRead(read: Operation, operations: readonly Operation[]): readonly Read[] {
+function toRead(
+  read: Operation<KvRequest>,
+  operations: readonly Operation<KvRequest>[],
+): readonly Read[] {
   if (isTake(read) || read.answer.kind !== 'ok') return [];
   let firstIndex = 0;
   for (const { answer, returnedAt } of operations) {
@@ -87,7 +98,7 @@ function toRead(read: Operation, operations: readonly Operation[]): readonly Rea
 
 /** @param replies The model's reply to each log entry of the take. */
 function findTakeProblem(
-  { ask: request, answer }: Operation,
+  { ask: request, answer }: Operation<KvRequest>,
   replies: readonly ReplyFields[],
   claims: ReadonlyMap<number, readonly TakenJob[]>,
 ): string | null {
@@ -113,10 +124,10 @@ function findTakeProblem(
   return `returned ${JSON.stringify(jobs)}, but replaying the log gives ${JSON.stringify(expected)}`;
 }
 
-function isTake({ ask: request }: Operation): boolean {
+function isTake({ ask: request }: Operation<KvRequest>): boolean {
   return request.op === 'queue.take';
 }
 
-function describe({ id, ask: request }: Operation, problem: string): string {
+function describe({ id, ask: request }: Operation<KvRequest>, problem: string): string {
   return `reply: ${formatRequest(request)} (operation ${id}) ${problem}`;
 }

@@ -2,10 +2,12 @@ import type { Millis, NodeId } from '../../../lib/raft/types.ts';
 import { createRaftSettings, type RaftConfig } from '../../../lib/server/startup/boot.ts';
 import { HEARTBEAT_LINK, PEER_LINK } from '../../../lib/sim/env/connections.ts';
 import { FAULT_NAMES } from '../../../lib/sim/faults/kinds.ts';
-import type { KvRequest, Operation } from '../../../lib/sim/history/operation.ts';
+import type { Operation } from '../../../lib/sim/history/operation.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import { Violation } from '../../../lib/sim/violation.ts';
+import type { DatabasePlan } from '../database-plan.ts';
 import type { FullNode } from '../env/node.ts';
+import type { KvRequest } from '../history/kv-request.ts';
 import { kvSystem } from '../kv-system.ts';
 import { finishWithin } from '../library/finish.ts';
 import { generateSeedPlan } from '../seed-cycle.ts';
@@ -34,7 +36,7 @@ const CONFIG: RaftConfig = {
   snapshot: { keepEntries: 10 },
 };
 
-const FAULT_FREE_PLAN: Omit<Plan, 'size'> = {
+const FAULT_FREE_PLAN: Omit<DatabasePlan, 'size'> = {
   ...BASE_PLAN,
   spares: [],
   troubleMs: 0,
@@ -87,11 +89,11 @@ type Section = 'settings' | 'network' | 'disk' | 'snapshots' | 'database' | 'cli
 
 /** Overrides for the fault-free plan. */
 export type PlanOverrides = Partial<Omit<Plan, 'size' | Section>> & {
-  readonly [P in Section]?: Partial<Plan[P]>;
+  readonly [P in Section]?: Partial<DatabasePlan[P]>;
 };
 
 /** Returns a plan without faults, so that the test controls every fault. */
-export function quietPlan(size: number, changes: PlanOverrides = {}): Plan {
+export function quietPlan(size: number, changes: PlanOverrides = {}): DatabasePlan {
   return {
     ...FAULT_FREE_PLAN,
     ...changes,

@@ -1,5 +1,5 @@
-import type { KvRequest } from '../../../lib/sim/history/operation.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
+import type { KvRequest } from '../history/kv-request.ts';
 
 /**
  * Generates a request for one of `count` keys that are rarely written twice. Together they fill the

@@ -1,6 +1,7 @@
-import type { KvRequest, OperationResult } from '../../../lib/sim/history/operation.ts';
+import type { OperationResult } from '../../../lib/sim/history/operation.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import { derivePrng, type Prng } from '../../../lib/sim/prng.ts';
+import type { KvRequest } from '../history/kv-request.ts';
 import type { QueueRequest, TakenJob } from '../history/queue-request.ts';
 import { QueueRequests, RAW_QUEUES } from './queue-requests.ts';
 

@@ -1,5 +1,6 @@
-import type { KvRequest, OperationResult } from '../../../lib/sim/history/operation.ts';
+import type { OperationResult } from '../../../lib/sim/history/operation.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
+import type { KvRequest } from '../history/kv-request.ts';
 import type { QueueRequest, TakenJob } from '../history/queue-request.ts';
 import { GroupRequests } from './group-requests.ts';
 import { generateRepeat } from './redeclarations.ts';

@@ -1,12 +1,9 @@
 import { JOB_STATES } from '../../../lib/protocol/client/queue-fields.ts';
 import { EPOCH_MS } from '../../../lib/sim/env/epoch.ts';
-import type {
-  KvRequest,
-  OperationResult,
-  ReplyFields,
-} from '../../../lib/sim/history/operation.ts';
+import type { OperationResult, ReplyFields } from '../../../lib/sim/history/operation.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
+import type { KvRequest } from '../history/kv-request.ts';
 import type { QueueRequest, TakenJob } from '../history/queue-request.ts';
 import { HistoryRequests } from './history-requests.ts';
 import { generateRepeat, redeclare } from './redeclarations.ts';

@@ -1,5 +1,5 @@
-import type { KvRequest } from '../../../lib/sim/history/operation.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
+import type { KvRequest } from '../history/kv-request.ts';
 import type { QueueRequest } from '../history/queue-request.ts';
 
 /** What the key-value workload contributes to a generated request. */

@@ -1,6 +1,7 @@
 import test from 'ava';
-import type { KvRequest, ReplyFields } from '../../../lib/sim/history/operation.ts';
+import type { ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { type EndedCall, findOrderViolation } from '../../sim/checkers/call-order.ts';
+import type { KvRequest } from '../../sim/history/kv-request.ts';
 import { BLOCKED_CALL_SCENARIOS } from '../../sim/scenarios/scripted/blocked-calls.ts';
 import { CALL_ORDER_SCENARIOS } from '../../sim/scenarios/scripted/call-order.ts';
 import { QUEUE_CALL_ORDER_SCENARIOS } from '../../sim/scenarios/scripted/queue-call-order.ts';

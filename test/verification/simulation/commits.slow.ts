@@ -1,7 +1,7 @@
 /** Each commit costs a round trip and a sync on every node, so no operation may gain one unnoticed. */
 import test from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
-import type { KvRequest } from '../../../lib/sim/history/operation.ts';
+import type { KvRequest } from '../../sim/history/kv-request.ts';
 import { startApplication } from '../../sim/scenarios/library.ts';
 import { startCluster } from '../../sim/scenarios/scenario.ts';
 

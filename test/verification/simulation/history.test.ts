@@ -1,14 +1,10 @@
 import test from 'ava';
 import { checkLinearizable, type Model } from '../../../lib/sim/history/linearizable.ts';
-import type {
-  CommittedEntry,
-  KvRequest,
-  Operation,
-  ReplyFields,
-} from '../../../lib/sim/history/operation.ts';
+import type { CommittedEntry, Operation, ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { checkWitness } from '../../../lib/sim/history/witness.ts';
 import { Prng } from '../../../lib/sim/prng.ts';
 import { DatabaseModel } from '../../sim/history/database-model.ts';
+import type { KvRequest } from '../../sim/history/kv-request.ts';
 
 type MutableOperation = { -readonly [Field in keyof Operation]: Operation[Field] };
 

@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
-import type { KvRequest } from '../../../lib/sim/history/operation.ts';
+import type { KvRequest } from '../../sim/history/kv-request.ts';
 import { startApplication } from '../../sim/scenarios/library.ts';
 import { startCluster } from '../../sim/scenarios/scenario.ts';
 import { track } from '../../unit/client/recipes-fixture.ts';

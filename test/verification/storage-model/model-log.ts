@@ -4,10 +4,11 @@ import { type Entry, makeEntry } from '../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../lib/raft/log-clock.ts';
 import { encodeConfiguration } from '../../../lib/raft/membership/codec.ts';
 import { votersOnly } from '../../../lib/raft/membership/quorum.ts';
-import type { KvRequest, ReplyFields } from '../../../lib/sim/history/operation.ts';
+import type { ReplyFields } from '../../../lib/sim/history/operation.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';
 import { expandApplied } from '../../../lib/storage/state-machine.ts';
 import { DatabaseModel } from '../../sim/history/database-model.ts';
+import type { KvRequest } from '../../sim/history/kv-request.ts';
 import {
   createMemoryStateMachine,
   decodeAsClient,

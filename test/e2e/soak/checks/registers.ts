@@ -1,10 +1,10 @@
 import { checkLinearizable, type Model } from '../../../../lib/sim/history/linearizable.ts';
 import {
   formatRequest,
-  type KvRequest,
   type Operation,
   type ReplyFields,
 } from '../../../../lib/sim/history/operation.ts';
+import type { KvRequest } from '../../../sim/history/kv-request.ts';
 
 /** A search of this length takes a few milliseconds, so it does not delay the other workloads. */
 const STEPS_MAX = 20_000;
@@ -35,7 +35,7 @@ const REGISTER: Model<unknown, KvRequest, ReplyFields> = {
  * Checks a history of `get`, `put`, `cas` and `delete` on keys that were missing before it. Returns
  * null if it is linearizable, and otherwise the problem with the operations on the affected key.
  */
-export function checkRegisters(history: readonly Operation[]): string | null {
+export function checkRegisters(history: readonly Operation<KvRequest>[]): string | null {
   const { result, partition, stuck } = checkLinearizable(history, REGISTER, {
     stepsMax: STEPS_MAX,
   });

@@ -1,11 +1,8 @@
 import assert from 'node:assert/strict';
 import type { Client } from '../../../../lib/client/client.ts';
-import type {
-  KvRequest,
-  Operation,
-  OperationResult,
-} from '../../../../lib/sim/history/operation.ts';
+import type { Operation, OperationResult } from '../../../../lib/sim/history/operation.ts';
 import type { Prng } from '../../../../lib/sim/prng.ts';
+import type { KvRequest } from '../../../sim/history/kv-request.ts';
 import { checkRegisters } from '../checks/registers.ts';
 import type { Workload } from '../context.ts';
 import { isOutage, settleAll } from '../load.ts';
@@ -18,7 +15,7 @@ const OPTIONS = { timeoutMs: 3000 } as const;
 
 /** A short history of concurrent clients on one new key, so that checking it needs no earlier one. */
 class Window {
-  readonly history: Operation[] = [];
+  readonly history: Operation<KvRequest>[] = [];
   readonly #key: string;
   readonly #requests: Requests;
   readonly #random: Prng;

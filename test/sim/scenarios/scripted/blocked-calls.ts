@@ -2,7 +2,7 @@
 import type { Client, Job, Lock } from '../../../../lib/client/client.ts';
 import { REPLIES_BYTES_MAX } from '../../../../lib/kv/sessions/reply-cache.ts';
 import { SESSION_WINDOW } from '../../../../lib/protocol/client/request.ts';
-import type { KvRequest } from '../../../../lib/sim/history/operation.ts';
+import type { KvRequest } from '../../history/kv-request.ts';
 import type { ScriptedCluster } from '../cluster.ts';
 import { type Application, getOutcome, resetLinks, startApplication } from '../library.ts';
 import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';

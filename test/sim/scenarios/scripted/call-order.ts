@@ -4,7 +4,7 @@ import { BEHIND_MAX } from '../../../../lib/protocol/client/behind.ts';
 import { SESSION_WINDOW } from '../../../../lib/protocol/client/request.ts';
 import { NEWEST_VERSION } from '../../../../lib/raft/membership/cluster-version.ts';
 import type { NodeId } from '../../../../lib/raft/types.ts';
-import type { KvRequest } from '../../../../lib/sim/history/operation.ts';
+import type { KvRequest } from '../../history/kv-request.ts';
 import { Burst } from '../../workloads/order/burst.ts';
 import { ELECTION_MS_MAX, type ScriptedCluster } from '../cluster.ts';
 import { type Application, resetLinks, startApplication } from '../library.ts';

@@ -1,4 +1,5 @@
-import type { KvRequest, ReplyFields } from '../../../../lib/sim/history/operation.ts';
+import type { ReplyFields } from '../../../../lib/sim/history/operation.ts';
+import type { KvRequest } from '../../history/kv-request.ts';
 import { ELECTION_MS } from '../cluster.ts';
 import { expect, type Scenario, startCluster } from '../scenario.ts';
 

@@ -1,6 +1,7 @@
 /** Scenarios for the requests that are sent without waiting for the reply to an earlier one. */
-import type { KvRequest } from '../../../../lib/sim/history/operation.ts';
+
 import { createMember } from '../../../../lib/sim/identity.ts';
+import type { KvRequest } from '../../history/kv-request.ts';
 import type { ScriptedCluster } from '../cluster.ts';
 import { type Application, getOutcome, startApplication } from '../library.ts';
 import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';

@@ -3,8 +3,8 @@
 import type { Queue } from '../../../../lib/client/client.ts';
 import { sleep } from '../../../../lib/client/time/clock.ts';
 import type { NodeId } from '../../../../lib/raft/types.ts';
-import type { KvRequest } from '../../../../lib/sim/history/operation.ts';
 import { createMember } from '../../../../lib/sim/identity.ts';
+import type { KvRequest } from '../../history/kv-request.ts';
 import type { ScriptedCluster } from '../cluster.ts';
 import { startApplication } from '../library.ts';
 import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts';

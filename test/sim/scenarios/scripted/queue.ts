@@ -1,4 +1,5 @@
-import type { KvRequest, ReplyFields } from '../../../../lib/sim/history/operation.ts';
+import type { ReplyFields } from '../../../../lib/sim/history/operation.ts';
+import type { KvRequest } from '../../history/kv-request.ts';
 import type { QueueRequest } from '../../history/queue-request.ts';
 import { advanceTime, enableVersion, grantLease } from '../models/kv-driver.ts';
 import { QueueDriver } from '../models/queue-driver.ts';

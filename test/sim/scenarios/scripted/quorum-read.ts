@@ -1,5 +1,5 @@
 import type { NodeId } from '../../../../lib/raft/types.ts';
-import type { KvRequest } from '../../../../lib/sim/history/operation.ts';
+import type { KvRequest } from '../../history/kv-request.ts';
 import type { ClientLink } from '../../library/link.ts';
 import { ELECTION_MS, type ScriptedCluster } from '../cluster.ts';
 import { type Application, startApplication } from '../library.ts';

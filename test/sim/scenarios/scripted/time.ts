@@ -5,8 +5,8 @@
 import type { KvStateMachine } from '../../../../lib/kv/state-machine.ts';
 import type { Millis, NodeId } from '../../../../lib/raft/types.ts';
 import { EPOCH_MS } from '../../../../lib/sim/env/epoch.ts';
-import type { KvRequest } from '../../../../lib/sim/history/operation.ts';
 import { derivePrng, type Prng } from '../../../../lib/sim/prng.ts';
+import type { KvRequest } from '../../history/kv-request.ts';
 import type { ScriptedCluster } from '../cluster.ts';
 import { txn } from '../models/kv-driver.ts';
 import type { AnyReply } from '../models/queue-driver.ts';

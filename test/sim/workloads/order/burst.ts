@@ -1,13 +1,10 @@
 import { type Client, RaftmqError, type RequestOptions } from '../../../../lib/client/client.ts';
 import { sleep } from '../../../../lib/client/time/clock.ts';
 import type { Millis } from '../../../../lib/raft/types.ts';
-import {
-  formatRequest,
-  type KvRequest,
-  type OperationResult,
-} from '../../../../lib/sim/history/operation.ts';
+import { formatRequest, type OperationResult } from '../../../../lib/sim/history/operation.ts';
 import { invariant, Violation } from '../../../../lib/sim/violation.ts';
 import { ARGUMENT_ERRORS, type EndedCall, findOrderViolation } from '../../checkers/call-order.ts';
+import type { KvRequest } from '../../history/kv-request.ts';
 import { LATE_MS } from '../calls.ts';
 import type { Caller } from '../counter-calls.ts';
 import { callMethod, generateRequest, generateWideTxn } from './requests.ts';

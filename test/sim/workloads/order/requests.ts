@@ -1,7 +1,7 @@
 /** Generates requests for a few keys, and makes each with the method that an application would use. */
 import type { Client, Expect, RequestOptions, Txn } from '../../../../lib/client/client.ts';
-import type { KvExpectation, KvRequest } from '../../../../lib/sim/history/operation.ts';
 import type { Prng } from '../../../../lib/sim/prng.ts';
+import type { KvExpectation, KvRequest } from '../../history/kv-request.ts';
 
 /** No key expires before its calls have been checked. */
 const TTL_MS = 30 * 86_400_000;

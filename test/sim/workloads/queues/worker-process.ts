@@ -1,7 +1,8 @@
 import { type Job, type Queue, RaftmqError, type TxnOp } from '../../../../lib/client/client.ts';
 import { hasCode } from '../../../../lib/client/common/error-policy.ts';
-import type { KvRequest, ReplyFields } from '../../../../lib/sim/history/operation.ts';
+import type { ReplyFields } from '../../../../lib/sim/history/operation.ts';
 import { invariant } from '../../../../lib/sim/violation.ts';
+import type { KvRequest } from '../../history/kv-request.ts';
 import type { TakenJob } from '../../history/queue-request.ts';
 import type { LibraryProcess } from '../../library/process.ts';
 import { COUNTER_KEY, QUEUE, type QueueContext, RECEIPTS_QUEUE } from './context.ts';

@@ -1,3 +1,4 @@
+import { bisect } from '../../util/bisect.ts';
 import { compareKeys } from '../engine/byte-slice.ts';
 
 /** The space between two adjacent rows. Null stands for an end of the table. */
@@ -29,13 +30,9 @@ export class VerifiedGaps {
 
   /** Returns the position of the first gap that ends above a key. */
   #findFirstAbove(key: Uint8Array): number {
-    let [low, high] = [0, this.#gaps.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      const { above } = this.#gaps[middle] as Gap;
-      if (above === null || compareKeys(above, key) > 0) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return bisect(0, this.#gaps.length, (at) => {
+      const { above } = this.#gaps[at] as Gap;
+      return above !== null && compareKeys(above, key) <= 0;
+    });
   }
 }

@@ -1,3 +1,4 @@
+import { bisect } from '../../../util/bisect.ts';
 import { type Bounds, type NamedKeys, toByteOrder } from './named-keys.ts';
 
 /** Keys that have the same newest call. */
@@ -92,12 +93,6 @@ export class KeyIndex<Call extends { readonly hasEnded: boolean; readonly named?
 
   /** Returns the index of the first segment that contains `key` or lies after it. */
   #search(key: string): number {
-    let [low, high] = [0, this.#segments.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#segments[middle] as Bounds).to <= key) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return bisect(0, this.#segments.length, (at) => (this.#segments[at] as Bounds).to <= key);
   }
 }

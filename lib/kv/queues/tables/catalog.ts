@@ -1,4 +1,5 @@
 import type { ErrorReply } from '../../../protocol/client/request.ts';
+import { bisect } from '../../../util/bisect.ts';
 import { ScratchTable } from '../../engine/scratch-tables.ts';
 import type { Table } from '../../engine/store.ts';
 import { readU48BE, U48_BYTES, u48s } from '../../engine/u48.ts';
@@ -278,15 +279,10 @@ class QueueTotals {
   }
 
   #findPosition({ id }: Queue, dueAt: number): number {
-    let [low, high] = [0, this.delaying.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const other = this.delaying[middle] as Queue;
-      const order = (this.#shares.get(other)?.dueAt as number) - dueAt || other.id - id;
-      if (order < 0) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return bisect(0, this.delaying.length, (at) => {
+      const other = this.delaying[at] as Queue;
+      return ((this.#shares.get(other)?.dueAt as number) - dueAt || other.id - id) < 0;
+    });
   }
 }
 

@@ -50,8 +50,8 @@ export class WallClockReports {
   beforeWrites(writes: readonly PendingRequest[]): void {
     const { queues } = this.#context.stateMachine;
     if (!queues || !writes.some(({ request }) => changesJobs(request, queues.count > 0))) return;
-    const some = (test: (request: PendingRequest['request']) => boolean): boolean =>
-      writes.some(({ request }) => test(request));
+    const some = (test: (request: Request) => boolean): boolean =>
+      writes.some(({ request }) => !(request instanceof FastPathBatch) && test(request));
     const mayBeDue = Boolean(this.#lastDelay?.remaining) || queues.hasGroupsDueWithin(DUE_SOON_MS);
     const delay = writes.findLast(({ request }) => startsDelay(request));
     if (delay || !mayBeDue) this.#lastDelay = delay ?? null;
@@ -82,17 +82,16 @@ function startsDelay(request: PendingRequest['request']): boolean {
 }
 
 /** Returns whether a write may put a job into a group, where it must not overtake one that is due. */
-function joinsGroup(request: PendingRequest['request']): boolean {
-  if (request instanceof FastPathBatch) return false;
+function joinsGroup(request: Request): boolean {
   const { op, args } = request;
   if (op === 'queue.publish') return args.has('group') || args.has('groups');
   if (op === 'txn') return outlineSteps(request).some(({ hasGroup }) => hasGroup);
   return op === 'queue.retry' || op === 'queue.promote';
 }
 
-function isRateLimited(request: PendingRequest['request'], queues: QueueHooks): boolean {
+function isRateLimited(request: Request, queues: QueueHooks): boolean {
   if (request.op !== 'queue.take') return false;
-  return queues.findAllowance(queueOf(request as Request))?.hasRateLimit === true;
+  return queues.findAllowance(queueOf(request))?.hasRateLimit === true;
 }
 
 export function changesJobs(request: PendingRequest['request'], hasQueues: boolean): boolean {
@@ -102,8 +101,7 @@ export function changesJobs(request: PendingRequest['request'], hasQueues: boole
 }
 
 /** Returns whether a write may start or end a run whose times are kept. */
-function timesRun(request: PendingRequest['request'], history: HistoryHooks): boolean {
-  if (request instanceof FastPathBatch) return false;
+function timesRun(request: Request, history: HistoryHooks): boolean {
   if (request.op === 'txn') return acknowledges(request);
   return (
     (request.op === 'queue.take' || request.op === 'queue.ack') &&

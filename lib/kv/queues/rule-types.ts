@@ -8,7 +8,7 @@ import type { Queue } from './queue.ts';
 import type { Claim, Worker } from './tables/claims.ts';
 import type { LeaseEnd } from './tables/cleanup-tasks.ts';
 import type { JobOptions, KeyEntry } from './tables/job-keys.ts';
-import type { Details, ListRow } from './tables/job-lists.ts';
+import type { Details, ListRow } from './tables/list-rows.ts';
 
 type Due = Pick<JobOptions, 'readyAt' | 'wallAt'>;
 

@@ -4,28 +4,33 @@
  */
 import { decodeJob, lastIdOf } from '../queues/job.ts';
 import type { QueueStore } from '../queues/store.ts';
-import { decodeClaimJobs } from '../queues/tables/claims.ts';
+import { decodeClaim, weighRow } from '../queues/tables/claims.ts';
 import { ROW_KINDS, rowKey, rowRange } from '../queues/tables/rows.ts';
 
 /** This row holds the key at which the next page starts. */
 const CURSOR_KEY = rowKey('upgradeCursor', []);
 const END_KEY = rowRange('claim')[1];
 
-/** Indexes the next rows, up to a weight of `budget`, and returns the part of it that was used. */
-export function indexOlderJobs({ index, locations, catalog }: QueueStore, budget: number): number {
+/** Indexes the next rows, up to a weight of `budget`. */
+export function indexOlderJobs({ index, locations, catalog }: QueueStore, budget: number): void {
   const from = Buffer.from(index.get(CURSOR_KEY) ?? rowKey('ready', []));
-  let [used, lastKey] = [0, from as Buffer];
-  const weigh = ({ key, value }: { key: Buffer; value: Buffer }): number =>
-    key[0] === ROW_KINDS.claim ? decodeClaimJobs(value).length : 1;
-  for (const row of index.firstRows([from, END_KEY], budget, weigh)) {
-    const { key, value } = row;
-    if (key[0] === ROW_KINDS.claim) locations.updateClaim(key, [], decodeClaimJobs(value));
-    else locations.add(lastIdOf(decodeJob(value)), key);
-    used += weigh(row);
-    lastKey = key;
+  const { rows, left, next } = readUpgradePage(index, [from, END_KEY], budget);
+  for (const row of rows) {
+    if (row.key[0] === ROW_KINDS.claim) locations.updateClaim(row.key, [], decodeClaim(row).jobs);
+    else locations.add(lastIdOf(decodeJob(row.value)), row.key);
   }
-  catalog.counters.isUpgrading = used < budget ? 0 : 1;
-  if (used < budget) index.remove(CURSOR_KEY);
-  else index.put(CURSOR_KEY, Buffer.concat([lastKey, Buffer.from([0])]));
-  return used;
+  catalog.counters.isUpgrading = left > 0 ? 0 : 1;
+  if (left > 0) index.remove(CURSOR_KEY);
+  else index.put(CURSOR_KEY, next);
+}
+
+/** Returns the first rows of lists and claims in a range, what they leave of `budget`, and the key that follows them. */
+export function readUpgradePage(
+  index: QueueStore['index'],
+  range: readonly [Buffer, Buffer],
+  budget: number,
+) {
+  const rows = index.firstRows(range, budget, weighRow);
+  const next = Buffer.concat([rows.at(-1)?.key ?? range[0], Buffer.of(0)]);
+  return { rows, left: rows.reduce((left, row) => left - weighRow(row), budget), next };
 }

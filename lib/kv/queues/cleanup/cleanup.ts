@@ -11,7 +11,7 @@ import { returnClaim } from '../settle/settle.ts';
 import type { QueueDatabase } from '../store.ts';
 import type { CleanupTask, LeaseEnd } from '../tables/cleanup-tasks.ts';
 import { estimateWork } from '../tables/completed-jobs.ts';
-import { weighRun } from '../tables/job-lists.ts';
+import { weighRun } from '../tables/list-rows.ts';
 import { COMPLETED_DEADLINE_ID, type WallDeadline } from '../tables/wall-clock.ts';
 import { continueGroupPurge, dropIfPurged } from './group-purge.ts';
 

@@ -17,7 +17,7 @@ import type { FoundJob, QueueDatabase } from '../store.ts';
 import { taskCursor } from '../tables/cleanup-tasks.ts';
 import type { GroupPurge } from '../tables/group-purges.ts';
 import { hasPlace } from '../tables/job-groups.ts';
-import { type ListRow, readHeldPlace } from '../tables/job-lists.ts';
+import { type ListRow, readHeldPlace } from '../tables/list-rows.ts';
 import { ROW_KINDS } from '../tables/rows.ts';
 
 /** How long the counts of a purge that a clock entry has finished wait for the caller's next request. */

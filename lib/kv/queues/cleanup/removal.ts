@@ -3,7 +3,7 @@ import type { JobState } from '../../../protocol/client/queue-fields.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import type { Job } from '../job.ts';
-import { findRunning, findWaiting, parseCursor } from '../listing/listing.ts';
+import { findWholeRows, parseCursor } from '../listing/listing.ts';
 import { countJobs, countState, PRIORITY_FIELDS, type Queue } from '../queue.ts';
 import { endMove, moveNextSchedules, moveSchedules } from '../repeat/kept-schedules.ts';
 import { purgeCompleted, retrimCompleted } from '../retention/completed-retention.ts';
@@ -13,7 +13,7 @@ import type { Purged } from '../rule-types.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import { readTaskTarget, taskCursor } from '../tables/cleanup-tasks.ts';
 import { hasPlace } from '../tables/job-groups.ts';
-import { DELIVERY_LANES, HELD_LANE, LANES, type ListRow } from '../tables/job-lists.ts';
+import { DELIVERY_LANES, HELD_LANE, LANES, type ListRow } from '../tables/list-rows.ts';
 import { ROWS_PER_ENTRY, runTask, startTask } from './cleanup.ts';
 import { continueForCaller, purgeGroup } from './group-purge.ts';
 
@@ -199,10 +199,8 @@ export function purgePage(
   after: string | null,
 ): Purged {
   const [{ queues }, cursor, limit] = [database, parseCursor(after), JOBS_PER_OPERATION_MAX];
-  const found =
-    state === 'running'
-      ? findRunning(queues, queue, cursor, limit)
-      : findWaiting(queues, queue, state ? PURGE_LANES[state] : WAITING_LANES, cursor, limit);
+  const source = state === 'running' ? state : state && PURGE_LANES[state];
+  const found = findWholeRows(queues, queue, source ?? WAITING_LANES, cursor, limit);
   const others = found.filter(({ job }) => !queues.keys.repeats(job));
   const [before, ids] = [
     countJobs(queue) - queue.stopping,

@@ -30,7 +30,7 @@ import type { QueueDatabase, QueueStore } from '../store.ts';
 import { allocateJobIds, readWallTime } from '../store.ts';
 import { findCreationError } from '../tables/catalog.ts';
 import { estimateWork } from '../tables/completed-jobs.ts';
-import { countReasonBytes, type ListRow } from '../tables/job-lists.ts';
+import { countReasonBytes, type ListRow } from '../tables/list-rows.ts';
 import { rowKey } from '../tables/rows.ts';
 
 /** The work of one `queue.forward`, in the units of `estimateWork`. */

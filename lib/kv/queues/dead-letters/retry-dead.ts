@@ -12,7 +12,7 @@ import { dueAfter, schedule } from '../runs/scheduling.ts';
 import { type FoundJob, type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
 import { findIndexPosition } from '../tables/job-groups.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
-import type { ListRow } from '../tables/job-lists.ts';
+import type { ListRow } from '../tables/list-rows.ts';
 import { rowKey } from '../tables/rows.ts';
 
 /** Returns up to `limit` dead letters of a queue or of one group, by ascending ID from `from`. */

@@ -15,7 +15,7 @@ import { groupOf, type Job, sliceRun } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase } from '../store.ts';
 import type { Gate } from '../tables/group-gates.ts';
-import { type Details, GATED, type HeldPlace, readHeldPlace } from '../tables/job-lists.ts';
+import { type Details, GATED, type HeldPlace, readHeldPlace } from '../tables/list-rows.ts';
 
 /** The end of a pause without a time, and the number of jobs that a gate without a limit allows. */
 export const ENDLESS = 2 ** 48 - 1;

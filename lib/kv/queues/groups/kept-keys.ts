@@ -11,7 +11,7 @@ import { PRESENT } from '../../engine/store.ts';
 import { type Job, setExtras } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
-import { waitsOnlyForKey } from '../tables/job-lists.ts';
+import { waitsOnlyForKey } from '../tables/list-rows.ts';
 import { textKey } from '../tables/rows.ts';
 import { holdBack } from './turns.ts';
 

@@ -5,7 +5,7 @@ import { readU48BE } from '../../engine/u48.ts';
 import type { Queue } from '../queue.ts';
 import type { FoundJob, QueueStore } from '../store.ts';
 import { findIndexPosition, findMemberPosition, type Group } from '../tables/job-groups.ts';
-import { findState, type ListRow, readHeldPlace } from '../tables/job-lists.ts';
+import { findState, type ListRow, readHeldPlace } from '../tables/list-rows.ts';
 import { readOwner } from '../tables/locations.ts';
 import { fieldOffset, ROW_KINDS, rowKey } from '../tables/rows.ts';
 import { type Listed, type Page, STEP_ROWS } from './listing.ts';

@@ -17,11 +17,18 @@ import { findContinuation } from '../settle/run-end.ts';
 import type { FoundJob, QueueDatabase, QueueStore } from '../store.ts';
 import type { FoundCompleted } from '../tables/completed-jobs.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
-import { findState, type ListRow } from '../tables/job-lists.ts';
+import { findState, type ListRow } from '../tables/list-rows.ts';
 import { WALL_MARGIN_MS } from '../tables/wall-clock.ts';
 import { CLAIM_BYTES_MAX } from '../take/take.ts';
 import { findMembers } from './group-members.ts';
-import { findRepeating, type ListedJob, parseCursor, readJobs, skipJobs } from './listing.ts';
+import {
+  findRepeating,
+  type ListedJob,
+  type Page,
+  parseCursor,
+  readJobs,
+  skipJobs,
+} from './listing.ts';
 import { findNewestDead, skipNewestDead } from './newest-dead.ts';
 
 type JobRecord = WireRecord<Raw>;
@@ -125,24 +132,13 @@ function findPage(
   queue: Queue,
   { state, limit, reverse, group, newestFirst }: Listing,
   cursor: Buffer | null,
-): { readonly found: readonly ListedJob[]; readonly next: Buffer | null } {
-  if (group) {
-    const walk = {
-      queues,
-      queue,
-      group: queues.groups.open({ queueId: queue.id, group: group.text }),
-    };
-    return findMembers(walk, state ? [state] : ['running', 'ready', 'delayed'], cursor, limit);
-  }
+): Page<ListedJob> {
+  const opened = group && queues.groups.open({ queueId: queue.id, group: group.text });
+  const states = state ? [state] : (['running', 'ready', 'delayed'] as const);
+  if (opened) return findMembers({ queues, queue, group: opened }, states, cursor, limit);
   if (newestFirst) return findNewestDead(queues, queue, cursor, limit);
   if (state === null) return findRepeating(queues, queue, cursor, limit);
-  const { found, hasMore } = readJobs(
-    queues,
-    queue,
-    { state, isReverse: reverse === true, cursor },
-    limit,
-  );
-  return { found, next: hasMore ? (found.at(-1) as ListedJob).position : null };
+  return readJobs(queues, queue, { state, isReverse: reverse === true, cursor }, limit);
 }
 
 function countRecordBytes(record: JobRecord): number {

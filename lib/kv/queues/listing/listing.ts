@@ -7,7 +7,7 @@ import { readRunCount, sliceRun } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import { findEvenIfUnmoved } from '../repeat/kept-schedules.ts';
 import type { FoundJob, QueueStore } from '../store.ts';
-import { countClaimJobs, decodeClaim } from '../tables/claims.ts';
+import { decodeClaim, weighRow } from '../tables/claims.ts';
 import {
   completedRange,
   countCompleted,
@@ -23,7 +23,7 @@ import {
   LANES,
   type Lane,
   laneRange,
-} from '../tables/job-lists.ts';
+} from '../tables/list-rows.ts';
 import { readOwner } from '../tables/locations.ts';
 import { fieldOffset, ROW_KINDS, rowKey, rowRange } from '../tables/rows.ts';
 
@@ -46,24 +46,24 @@ type Section = {
   readonly count: number;
 };
 
-/** Returns up to `limit` jobs, and whether others follow. */
+/** Returns up to `limit` jobs, or fewer if their rows are large. */
 export function readJobs(
   queues: QueueStore,
   queue: Queue,
   walk: Walk,
   limit: number,
-): { readonly found: readonly ListedJob[]; readonly hasMore: boolean } {
+): Page<ListedJob> {
   const found: ListedJob[] = [];
   let work = 0;
   for (const { row, cursor } of walkRows(queues, queue, walk)) {
     for (const job of expandRow(row, { ...walk, cursor })) {
       if (found.length === limit || (found.length > 0 && work > STEP_ROWS))
-        return { found, hasMore: true };
+        return { found, next: (found.at(-1) as ListedJob).position };
       found.push(job);
     }
     work += estimateWork(1, row.value.length);
   }
-  return { found, hasMore: false };
+  return { found, next: null };
 }
 
 /** Passes up to `limit` jobs, or as many as one step allows. Returns null if no job follows the cursor. */
@@ -126,15 +126,19 @@ function findSections(queue: Queue, state: JobState): Section[] {
     const [from] = completedRange(queue);
     return [{ range: rowRange('completed', queue.completedList), from, count: queue.completed }];
   }
-  return LANES[state].map((lane) => ({
+  return LANES[state].map((lane) => toSection(queue, lane));
+}
+
+function toSection(queue: Queue, lane: Lane): Section {
+  return {
     range: laneRange(queue, lane),
     from: findLowerBound(queue, lane),
     count: countLane(queue, lane),
-  }));
+  };
 }
 
-function countRow(state: JobState, { value }: Row): number {
-  if (state === 'running') return countClaimJobs(value);
+function countRow(state: JobState, { key, value }: Row): number {
+  if (state === 'running') return weighRow({ key, value });
   return state === 'completed' ? countCompleted(value) : readRunCount(value);
 }
 
@@ -157,7 +161,7 @@ function openRow(state: JobState, { key, value }: Row): (index: number) => Liste
     };
   }
   if (state === 'running') {
-    const claim = decodeClaim(readOwner(key), readU48BE(key, fieldOffset(1)), value);
+    const claim = decodeClaim({ key, value });
     const jobs = claim.jobs.toSorted((a, b) => a.id - b.id);
     return (index) => {
       const job = jobs[index] as Listed['job'];
@@ -178,7 +182,7 @@ function openRow(state: JobState, { key, value }: Row): (index: number) => Liste
 export type Listed = FoundJob & { readonly position: Buffer };
 
 /** `next` is the position after which the following page starts, or null. */
-export type Page = { readonly found: readonly Listed[]; readonly next: Buffer | null };
+export type Page<Item = Listed> = { readonly found: readonly Item[]; readonly next: Buffer | null };
 
 export function parseCursor(after: string | null): Buffer | null {
   return after === null ? null : Buffer.from(after, 'hex');
@@ -202,55 +206,33 @@ export function findRepeating(
   return { found, next: ids.length > limit ? positionOf(ids[limit - 1] as number) : null };
 }
 
-/** Returns the jobs of some lanes after a cursor. After a purge, the cursor is in no lane, and all jobs are new. */
-export function findWaiting(
-  { lists }: QueueStore,
+/**
+ * Returns the jobs of whole rows after a cursor, for a purge: at least `limit`, if there are as many. Stored
+ * entries depend on where such a page ends. After a purge, the cursor is in no section, and all jobs are new.
+ */
+export function findWholeRows(
+  { index }: QueueStore,
   queue: Queue,
-  lanes: readonly Lane[],
+  source: 'running' | readonly Lane[],
   cursor: Buffer | null,
   limit: number,
 ): readonly Listed[] {
-  const resumed = lanes.findIndex((lane) => cursor && isInRange(cursor, laneRange(queue, lane)));
-  const found: Listed[] = [];
-  for (const lane of lanes.slice(Math.max(0, resumed))) {
-    const after = lane === lanes[resumed] ? cursor : null;
+  const state = source === 'running' ? source : 'ready';
+  const sections =
+    source === 'running' ? findSections(queue, source) : source.map((it) => toSection(queue, it));
+  const resumed = sections.findIndex(({ range }) => cursor && isInRange(cursor, range));
+  const [found, weigh] = [[] as ListedJob[], (row: Row): number => countRow(state, row)];
+  for (const { range, from = range[0], count } of sections.slice(Math.max(0, resumed))) {
+    const after = range === sections[resumed]?.range ? cursor : null;
+    const start = (state === 'running' ? after?.subarray(0, fieldOffset(2)) : after) ?? from;
     // The first row may hold only jobs that were already listed.
-    const [first] = after ? lists.first(queue, lane, 1, after) : [];
-    const wanted = limit - found.length + (first?.run.count ?? 0);
-    for (const row of lists.first(queue, lane, wanted, after ?? undefined)) {
-      for (let i = 0; i < row.run.count; i += 1) {
-        const job = sliceRun(row.run, i, 1);
-        const position = findPosition(row, job.id);
-        if (!after || position.compare(after) > 0) found.push({ job, row, claim: null, position });
-      }
-    }
+    const [first] = after ? index.firstRows([start, range[1]], 1) : [];
+    const spare = first && (state !== 'running' || first.key.equals(start)) ? weigh(first) : 0;
+    const wanted = Math.min(count, limit - found.length + spare);
+    for (const row of index.firstRows([start, range[1]], wanted, weigh))
+      found.push(...expandRow(row, { state, isReverse: false, cursor: after }));
   }
-  return found;
-}
-
-/** Returns the running jobs after a cursor, ordered by claim, and within a claim by ID. */
-export function findRunning(
-  { claims }: QueueStore,
-  queue: Queue,
-  cursor: Buffer | null,
-  limit: number,
-): readonly Listed[] {
-  const after = cursor?.[0] === ROW_KINDS.claim && readOwner(cursor) === queue.id ? cursor : null;
-  const from = after ? readU48BE(after, fieldOffset(1)) : 0;
-  const wanted = limit + (claims.find(queue.id, from)?.jobs.length ?? 0);
-  return claims
-    .firstOfQueue(queue.id, wanted, from)
-    .flatMap((claim) =>
-      claim.jobs
-        .toSorted((a, b) => a.id - b.id)
-        .map((job) => ({
-          job,
-          row: null,
-          claim,
-          position: rowKey('claim', [queue.id, claim.id, job.id]),
-        })),
-    )
-    .filter(({ position }) => !after || position.compare(after) > 0);
+  return found as Listed[];
 }
 
 function isInRange(key: Buffer, [from, to]: readonly [Buffer, Buffer]): boolean {

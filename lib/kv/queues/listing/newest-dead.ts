@@ -6,7 +6,7 @@
 import { readU48BE } from '../../engine/u48.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueStore } from '../store.ts';
-import { decodeListRow } from '../tables/job-lists.ts';
+import { decodeListRow } from '../tables/list-rows.ts';
 import { readOwner } from '../tables/locations.ts';
 import { fieldOffset, ROW_KINDS, rowKey, rowRange } from '../tables/rows.ts';
 import { type Page, STEP_ROWS, type Walk } from './listing.ts';

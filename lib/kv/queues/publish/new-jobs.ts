@@ -14,7 +14,7 @@ import type { Due } from '../runs/scheduling.ts';
 import { hasDueBacklog, hasPassed, schedule } from '../runs/scheduling.ts';
 import type { QueueDatabase } from '../store.ts';
 import type { JobOptions } from '../tables/job-keys.ts';
-import { NO_DETAILS } from '../tables/job-lists.ts';
+import { NO_DETAILS } from '../tables/list-rows.ts';
 
 type Publish = ParsedOperation<'queue.publish'>;
 

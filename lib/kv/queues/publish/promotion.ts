@@ -7,7 +7,7 @@ import { isUnplanned, runEarly } from '../repeat/repetition.ts';
 import { hasRunDue } from '../repeat/schedule-change.ts';
 import { dueAfter, schedule } from '../runs/scheduling.ts';
 import { type QueueDatabase, readWallTime } from '../store.ts';
-import type { ListRow } from '../tables/job-lists.ts';
+import type { ListRow } from '../tables/list-rows.ts';
 
 /** Makes delayed jobs ready, behind the other jobs of their priority. It skips all other IDs. */
 export function promoteJobs(

@@ -11,7 +11,7 @@ import { resetRun } from '../runs/current-run.ts';
 import { hasPassed, schedule } from '../runs/scheduling.ts';
 import type { FoundJob, QueueDatabase, QueueStore } from '../store.ts';
 import { type JobOptions, measureEntry } from '../tables/job-keys.ts';
-import type { ListRow } from '../tables/job-lists.ts';
+import type { ListRow } from '../tables/list-rows.ts';
 
 /**
  * Prepares a job that has a label, but no group, for its replacement: the job gets a row of its own, and

@@ -12,7 +12,7 @@ import type { Queue } from '../queue.ts';
 import type { FoundJob, QueueDatabase, QueueStore } from '../store.ts';
 import { hasPlace } from '../tables/job-groups.ts';
 import { measureEntry } from '../tables/job-keys.ts';
-import type { ListRow } from '../tables/job-lists.ts';
+import type { ListRow } from '../tables/list-rows.ts';
 
 const MOVES_PER_ENTRY = 256;
 

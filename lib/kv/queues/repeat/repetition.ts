@@ -14,7 +14,7 @@ import type { Queue } from '../queue.ts';
 import { type Due, dueAfter, schedule } from '../runs/scheduling.ts';
 import { type FoundJob, type QueueDatabase, readWallTime } from '../store.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
-import type { ListRow } from '../tables/job-lists.ts';
+import type { ListRow } from '../tables/list-rows.ts';
 import { moveSchedules } from './kept-schedules.ts';
 
 /** The due time of an unplanned job, which waits among the delayed ones, behind all others. */

@@ -7,7 +7,7 @@ import { countDeliveries, findRunTick } from '../runs/current-run.ts';
 import { schedule } from '../runs/scheduling.ts';
 import { type QueueDatabase, readWallTime } from '../store.ts';
 import type { JobOptions, KeyEntry, OwedRun, TickQuery } from '../tables/job-keys.ts';
-import type { ListRow } from '../tables/job-lists.ts';
+import type { ListRow } from '../tables/list-rows.ts';
 import { dueAt, findIntervalTick, isUnplanned, OWED_RUNS_MAX, startNextRun } from './repetition.ts';
 
 /** Returns whether a waiting job has a run that has begun, or that may have been due at `wallMs`. */

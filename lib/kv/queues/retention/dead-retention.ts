@@ -3,7 +3,7 @@
 import type { KeepDead } from '../../../protocol/client/queue-operations.ts';
 import type { Queue } from '../queue.ts';
 import { type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
-import type { ListRow } from '../tables/job-lists.ts';
+import type { ListRow } from '../tables/list-rows.ts';
 import { discard } from './discard.ts';
 
 /** A deadline that has always passed, so that the next clock entry continues the work. */

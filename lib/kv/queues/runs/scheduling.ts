@@ -4,7 +4,7 @@ import { groupOf, type Job } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase } from '../store.ts';
 import type { JobOptions } from '../tables/job-keys.ts';
-import { type ListRow, NO_DETAILS } from '../tables/job-lists.ts';
+import { type ListRow, NO_DETAILS } from '../tables/list-rows.ts';
 
 /** The limit up to which a backoff doubles. If the backoff of a queue is longer, it stays the same. */
 export const BACKOFF_MS_MAX = 3_600_000;

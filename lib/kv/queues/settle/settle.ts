@@ -13,7 +13,7 @@ import { backoffMs, dueAfter, schedule } from '../runs/scheduling.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import type { Claim } from '../tables/claims.ts';
 import type { LeaseEnd } from '../tables/cleanup-tasks.ts';
-import { findReadyList, NO_DETAILS } from '../tables/job-lists.ts';
+import { findReadyList, NO_DETAILS } from '../tables/list-rows.ts';
 import { complete } from './completion.ts';
 import { survivesInterruption } from './interruptions.ts';
 import { failPermanently, type Run, succeed } from './run-end.ts';

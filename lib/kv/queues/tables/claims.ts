@@ -1,8 +1,8 @@
-import { PRESENT } from '../../engine/store.ts';
+import { PRESENT, type Row } from '../../engine/store.ts';
 import { readU48BE, U48_BYTES, u48, u48s, writeU48BE } from '../../engine/u48.ts';
 import { decodeJob, encodeJobs, type Job, readRecordBytes } from '../job.ts';
-import type { Locations } from './locations.ts';
-import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
+import { type Locations, readOwner } from './locations.ts';
+import { fieldOffset, ROW_KINDS, rowKey, rowRange, type SummedTable } from './rows.ts';
 
 /** The running jobs that one take delivered. */
 export type Claim = {
@@ -56,8 +56,9 @@ export class Claims {
   }
 
   find(queueId: number, id: number): Claim | null {
-    const row = this.#table.get(rowKey('claim', [queueId, id]));
-    return row && decodeClaim(queueId, id, row);
+    const key = rowKey('claim', [queueId, id]);
+    const value = this.#table.get(key);
+    return value && decodeClaim({ key, value });
   }
 
   /** @param startedAt The time on the wall clock, or 0 if it is not recorded. */
@@ -96,24 +97,17 @@ export class Claims {
     if (worker) this.updateWorker(lease, worker, { ...worker, holdsIsolatedJob: false });
   }
 
-  /**
-   * Returns the first claims of a queue, up to the one that reaches a total of `jobs` jobs.
-   *
-   * @param from The lowest ID of a claim.
-   */
-  firstOfQueue(queueId: number, jobs: number, from = 0): readonly Claim[] {
-    const range = [rowKey('claim', [queueId, from]), rowKey('claim', [queueId + 1])] as const;
-    return this.#table
-      .firstRows(range, jobs, ({ value }) => countClaimJobs(value))
-      .map(({ key, value }) => decodeClaim(queueId, readU48BE(key, fieldOffset(1)), value));
+  /** Returns the first claims of a queue, up to the one that reaches a total of `jobs` jobs. */
+  firstOfQueue(queueId: number, jobs: number): readonly Claim[] {
+    return this.#table.firstRows(rowRange('claim', queueId), jobs, weighRow).map(decodeClaim);
   }
 
   /** Returns the first claims of a lease, up to the one that reaches a total of `jobs` jobs. */
   firstOfLease(lease: number, jobs: number): readonly Claim[] {
     const claims: Claim[] = [];
     this.#table.firstRows(rowRange('claimOfLease', lease), jobs, ({ key, value }) => {
-      const [queueId, id] = [readU48BE(value, 0), readU48BE(key, fieldOffset(1))];
-      const claim = decodeClaim(queueId, id, this.#table.require(rowKey('claim', [queueId, id])));
+      const claimKey = rowKey('claim', [readU48BE(value, 0), readU48BE(key, fieldOffset(1))]);
+      const claim = decodeClaim({ key: claimKey, value: this.#table.require(claimKey) });
       claims.push(claim);
       return claim.jobs.length;
     });
@@ -171,19 +165,18 @@ function suspectHolderKey(name: string, lease: number): Buffer {
   return rowKey('suspectHolder', [], Buffer.concat([Buffer.from(`${name}\0`), u48(lease)]));
 }
 
-export function countClaimJobs(row: Buffer): number {
+/** Returns the number of jobs in a claim, or 1 for a row of a list. */
+export function weighRow({ key, value: row }: Row): number {
+  if (key[0] !== ROW_KINDS.claim) return 1;
   let count = 0;
   for (let at = U48_BYTES; at < row.length; at += readRecordBytes(row, at)) count += 1;
   return count;
 }
 
-export function decodeClaim(queueId: number, id: number, row: Buffer): Claim {
-  return { id, queueId, lease: readU48BE(row, 0), jobs: decodeClaimJobs(row) };
-}
-
-export function decodeClaimJobs(row: Buffer): readonly Job[] {
+export function decodeClaim({ key, value: row }: Row): Claim {
   const jobs: Job[] = [];
   for (let at = U48_BYTES; at < row.length; at += readRecordBytes(row, at))
     jobs.push(decodeJob(row, at));
-  return jobs;
+  const id = readU48BE(key, fieldOffset(1));
+  return { id, queueId: readOwner(key), lease: readU48BE(row, 0), jobs };
 }

@@ -4,7 +4,7 @@ import { hasGroup } from '../labels.ts';
 import { taskKey } from './cleanup-tasks.ts';
 import { findMemberPosition, type GroupName, hasPlace, type JobGroups } from './job-groups.ts';
 import type { JobKeys } from './job-keys.ts';
-import { findState, type ListRow, readHeldPlace } from './job-lists.ts';
+import { findState, type ListRow, readHeldPlace } from './list-rows.ts';
 import type { SummedTable } from './rows.ts';
 
 /** The purge of a group that is in progress (cleanup/group-purge.ts). It is the value of its task, as JSON. */

@@ -5,7 +5,7 @@ import { hasGroup, type Label } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueCatalog } from './catalog.ts';
 import type { Claim } from './claims.ts';
-import type { HeldPlace, ListRow } from './job-lists.ts';
+import type { HeldPlace, ListRow } from './list-rows.ts';
 import { readOwner } from './locations.ts';
 import type { NameIndex, NameRows } from './name-index.ts';
 import type { SummedTable } from './rows.ts';

@@ -11,7 +11,7 @@ export const ROW_KINDS = {
   /** catalog.ts */
   counters: 0,
   queue: 1,
-  /** job-lists.ts */
+  /** list-rows.ts */
   ready: 2,
   isolated: 3,
   delayed: 4,

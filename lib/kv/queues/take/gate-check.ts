@@ -3,7 +3,7 @@ import { groupOf, type Job } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase } from '../store.ts';
 import type { Gate } from '../tables/group-gates.ts';
-import type { Details } from '../tables/job-lists.ts';
+import type { Details } from '../tables/list-rows.ts';
 
 /** Applies the pauses and the rate limit of groups to one take, and stores each gate once. */
 export class GateCheck {

@@ -11,7 +11,7 @@ import { countOlderCrashes } from '../runs/current-run.ts';
 import { survivesInterruption } from '../settle/interruptions.ts';
 import { type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
 import { NEW_WORKER, type Worker } from '../tables/claims.ts';
-import { findPriorityLanes, ISOLATED_LANE, type Lane } from '../tables/job-lists.ts';
+import { findPriorityLanes, ISOLATED_LANE, type Lane } from '../tables/list-rows.ts';
 import { GateCheck } from './gate-check.ts';
 import { countAllowed, hasLimits, recordDeliveries } from './limits.ts';
 

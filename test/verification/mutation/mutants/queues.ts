@@ -1,6 +1,6 @@
 import type { Table } from '../../../../lib/kv/engine/store.ts';
 import type { Queue } from '../../../../lib/kv/queues/queue.ts';
-import type { ListRow } from '../../../../lib/kv/queues/tables/job-lists.ts';
+import type { ListRow } from '../../../../lib/kv/queues/tables/list-rows.ts';
 import type { OnceRecord } from '../../../../lib/kv/queues/tables/once-keys.ts';
 import { ROW_KINDS } from '../../../../lib/kv/queues/tables/rows.ts';
 import type { Bookkeeping } from '../../../../lib/machine/replicated.ts';

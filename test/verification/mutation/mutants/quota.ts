@@ -3,7 +3,7 @@ import { patch, replace } from '../inject.ts';
 /** Bugs that leave stored data uncounted, or keep a client from freeing it. */
 export const STORED_BYTES = {
   'reasons-are-not-counted-after-a-restart': replace(
-    () => import('../../../../lib/kv/queues/tables/job-lists.ts'),
+    () => import('../../../../lib/kv/queues/tables/list-rows.ts'),
     { countReasonBytes: () => 0 },
   ),
   'cached-replies-are-not-counted': replace(

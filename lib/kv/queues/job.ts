@@ -44,56 +44,38 @@ export type Job = {
 };
 
 /** The fields that few jobs use, in their stored order. */
-export type Extras = {
+export const NO_EXTRAS = {
   /** A u16. It is 0 if the queue's setting applies. */
-  readonly maxAttempts: number;
-  /** Set if the job has an entry in job-keys.ts. */
-  readonly hasKey: boolean;
-  /** Set if the job has a row in progress.ts. It shares a byte with `hasKey`. */
-  readonly hasProgress: boolean;
-  /** Set for the notice of a dead letter, and for a letter whose notice waits for room (notices.ts). They share that byte too. */
-  readonly isNotice: boolean;
-  readonly isUnforwarded: boolean;
-  /** Set for a running job that has been removed, and for a later job that waits for its key (kept-keys.ts). So do these. */
-  readonly isRemoved: boolean;
-  readonly awaitsKey: boolean;
-  /** Two u8 and a u16 (crashes.ts). */
-  readonly crashes: number;
-  readonly strikes: number;
-  readonly suspectsSeen: number;
-  /** Two u48 that order the dead letters. Both are 0 for one from before cluster version 7. */
-  readonly failedAt: number;
-  readonly deathNumber: number;
-  // The rest is 0 until cluster version 8, and is stored only if any of it is used.
-  /** A u16 (interruptions.ts). */
-  readonly shutdowns: number;
-  /** Three u48 that belong to the current run (current-run.ts). */
-  readonly refunds: number;
-  readonly tickAt: number;
-  readonly startedAt: number;
-  /** A u48 of cluster version 9, which is stored only while shutdowns delay the job (`keepPlace`). */
-  readonly keptPlace: number;
-};
-
-export const NO_EXTRAS: Extras = {
   maxAttempts: 0,
+  /** Set if the job has an entry in job-keys.ts. */
   hasKey: false,
+  /** Set if the job has a row in progress.ts. It shares a byte with `hasKey`. */
   hasProgress: false,
+  /** Set for the notice of a dead letter, and for a letter whose notice waits for room (notices.ts). They share that byte too. */
   isNotice: false,
   isUnforwarded: false,
+  /** Set for a running job that has been removed, and for a later job that waits for its key (kept-keys.ts). So do these. */
   isRemoved: false,
   awaitsKey: false,
+  /** Two u8 and a u16 (crashes.ts). */
   crashes: 0,
   strikes: 0,
   suspectsSeen: 0,
+  /** Two u48 that order the dead letters. Both are 0 for one from before cluster version 7. */
   failedAt: 0,
   deathNumber: 0,
+  // The rest is 0 until cluster version 8, and is stored only if any of it is used.
+  /** A u16 (interruptions.ts). */
   shutdowns: 0,
+  /** Three u48 that belong to the current run (current-run.ts). */
   refunds: 0,
   tickAt: 0,
   startedAt: 0,
+  /** A u48 of cluster version 9, which is stored only while shutdowns delay the job (`keepPlace`). */
   keptPlace: 0,
 };
+
+export type Extras = Readonly<typeof NO_EXTRAS>;
 
 /** The size without the extension. It is also what a job counts against the quota. */
 export const JOB_BYTES = 22;

@@ -124,40 +124,31 @@ export const NEW_QUEUE = {
 /** The number of fields that every row of a queue has. */
 export const QUEUE_FIELDS_MIN = 15;
 
-export type Queue = Record<keyof typeof NEW_QUEUE, number> & {
-  readonly name: string;
+/** The initial values of the fields that are not in the row of a queue. */
+export const UNSTORED_FIELDS = {
   /** The setting, or an empty string. It has a row of its own (catalog.ts). */
-  deadLetterQueue: string;
+  deadLetterQueue: '',
   /**
    * For each priority, a lower bound of the keys of the ready jobs. A scan starts there, so that it
    * does not pass the tombstones of earlier takes. It is not stored, and does not affect any result.
    */
-  readyFrom: readonly (Buffer | undefined)[];
+  readyFrom: [] as readonly (Buffer | undefined)[],
   /** The same for each index by time (job-lists.ts). */
-  deadFrom: Buffer | null;
-  unforwardedFrom: Buffer | null;
-  heldFrom: Buffer | null;
+  deadFrom: null as Buffer | null,
+  unforwardedFrom: null as Buffer | null,
+  heldFrom: null as Buffer | null,
   /** Caches the `readyAt` of the oldest ready job. */
-  oldestAt: number | null;
+  oldestAt: null as number | null,
   /**
    * The sizes of the deduplication keys and of the long reasons of dead letters. They are not
    * stored, so they include older rows only after `QueueStore.count`.
    */
-  onceBytes: number;
-  reasonBytes: number;
-};
-
-/** The initial values of the fields that are not in the row of a queue. */
-export const UNSTORED_FIELDS = {
-  deadLetterQueue: '',
-  readyFrom: [],
-  deadFrom: null,
-  unforwardedFrom: null,
-  heldFrom: null,
-  oldestAt: null,
   onceBytes: 0,
   reasonBytes: 0,
 };
+
+export type Queue = Record<keyof typeof NEW_QUEUE, number> &
+  typeof UNSTORED_FIELDS & { readonly name: string };
 
 /** The field that counts the ready jobs of each priority. The first one counts all the others. */
 export const PRIORITY_FIELDS = Object.keys(NEW_QUEUE).filter((name) =>

@@ -44,10 +44,6 @@ export function countAdmitted({ groupRateCount }: Queue, gate: Gate): number {
   return groupRateCount === 0 ? ENDLESS : Math.max(0, groupRateCount - gate.deliveries);
 }
 
-export function isPaused(database: QueueDatabase, queue: Queue, group: string): boolean {
-  return readGate(database, queue, group).pausedUntil > 0;
-}
-
 /** Names the rate limit if it is holding a job of the group back. */
 export function describeGroupLimit(database: QueueDatabase, queue: Queue, group: string): Limit {
   const gate = readGate(database, queue, group);

@@ -2,7 +2,7 @@
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { WireGroup } from '../../../protocol/client/queue-fields.ts';
-import { isPaused } from '../groups/gates.ts';
+import { readGate } from '../groups/gates.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase } from '../store.ts';
 import { sortNames } from '../tables/name-index.ts';
@@ -18,7 +18,8 @@ export function describeGroup(database: QueueDatabase, queue: Queue, name: strin
   const { turns, purgedTurns, delayedTurns, held, delayed, dead } = group;
   const running = queues.groups.countRunning(group);
   const ready = turns - purgedTurns - running - delayedTurns + held;
-  return { group: name, ready, delayed, running, paused: isPaused(database, queue, name), dead };
+  const paused = readGate(database, queue, name).pausedUntil > 0;
+  return { group: name, ready, delayed, running, paused, dead };
 }
 
 /** Returns one page of groups, which a purge can make short. `next` is the `from` of the next page, or null. */

@@ -153,12 +153,13 @@ function toRecord(
   queue: Queue,
   found: FoundJob | FoundCompleted,
 ): JobRecord {
-  if ('completed' in found) return toCompletedRecord(database.queues, queue, found);
-  const [{ values, reasons }, { job, row }] = [database.queues, found];
+  const { values, reasons } = database.queues;
+  const { job } = 'completed' in found ? found.completed : found;
   const { id, attempts, priority } = job;
-  const state = findState(row);
+  const state = 'completed' in found ? 'completed' : findState(found.row);
   const record = { id, state, value: values.read([job])[0] as Raw, attempts, priority } as const;
-  const reason = row?.details.reason?.toString() ?? reasons.find(job);
+  if ('completed' in found) return { ...record, ...describeCompleted(queue, found) };
+  const reason = found.row?.details.reason?.toString() ?? reasons.find(job);
   const progress = database.queues.progress.find(job);
   return {
     ...record,
@@ -168,28 +169,18 @@ function toRecord(
   };
 }
 
-function toCompletedRecord(
-  { values }: QueueStore,
-  queue: Queue,
-  { completed, row: { startedAt, completedAt } }: FoundCompleted,
-): JobRecord {
+function describeCompleted(queue: Queue, { completed, row }: FoundCompleted): JobDetails {
   const { job, result, resultError, progress, key } = completed;
-  const { id, attempts, priority, publishedAt, extras } = job;
   return {
-    id,
-    state: 'completed',
-    value: values.read([job])[0] as Raw,
-    attempts,
-    priority,
     maxAttempts: findMaxAttempts(queue, job),
     deliveries: countDeliveries(job),
     ...omitUnset({
       key: key ? Buffer.from(key).toString() : job.labels?.[0]?.key,
       group: groupOf(job),
-      publishedAt,
-      startedAt,
-      completedAt,
-      tickAt: extras.tickAt,
+      publishedAt: job.publishedAt,
+      startedAt: row.startedAt,
+      completedAt: row.completedAt,
+      tickAt: job.extras.tickAt,
       result: result && new Raw(result),
       resultError: resultError && Buffer.from(resultError).toString(),
       progress: progress && new Raw(progress),

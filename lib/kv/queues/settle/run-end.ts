@@ -13,6 +13,7 @@ import { clearInterruptions, findRunTick, resetRun } from '../runs/current-run.t
 import { dueAfter, schedule } from '../runs/scheduling.ts';
 import { allocateJobIds, type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';
+import { NO_DETAILS } from '../tables/list-rows.ts';
 
 /** Jobs that have stopped running together. */
 export type Run = {
@@ -118,7 +119,7 @@ function addDeadLetter({ database, queue }: Run, job: Job, reason: string): void
   leaveGroups(database, job);
   if (!job.extras.isUnforwarded && !publishNotice(database, queue, job, reason))
     setExtras(job, { isUnforwarded: true });
-  lists.addDead(queue, job, reason);
+  lists.add(queue, 'dead', job, { ...NO_DETAILS, reason: Buffer.from(reason) });
   database.queues.awaited.end(job.id, (name, id) => jobFailed(name, id, reason));
 }
 

@@ -226,21 +226,13 @@ export function decodeFields<Name extends string>(
   return Object.fromEntries(entries);
 }
 
-const SUMS = [
-  'jobs',
-  'running',
-  'ready',
-  'bytes',
-  'storedBytes',
-  'runningBytes',
-  'completed',
-  'completedBytes',
-  'keepingCompleted',
-  'forwarding',
-] as const;
-
 /** What a queue has contributed to the totals. `dueAt` is null if it had no delayed job. */
-type Share = Readonly<Record<(typeof SUMS)[number], number>> & { readonly dueAt: number | null };
+type Share = ReturnType<typeof measure>;
+type Sum = Exclude<keyof Share, 'dueAt'>;
+
+const SUMS = Object.keys(measure({ ...NEW_QUEUE, name: '', ...UNSTORED_FIELDS })).filter(
+  (name) => name !== 'dueAt',
+) as readonly Sum[];
 
 /** The sums over all queues. They are updated by difference, so that a write costs the same with any number of queues. */
 class QueueTotals {
@@ -286,7 +278,7 @@ class QueueTotals {
   }
 }
 
-function measure(queue: Queue): Share {
+function measure(queue: Queue) {
   return {
     jobs: countJobs(queue),
     running: queue.running,

@@ -13,27 +13,21 @@ export type Claim = {
 };
 
 /** What is known about a lease that has taken jobs. */
-export type Worker = {
+export const NEW_WORKER = {
   /** The highest `serial` of a take that delivered jobs, or 0, and the claim of that take. */
-  readonly serial: number;
-  readonly claim: number;
-  /** Whether a second take has returned that claim. It is recorded only for a lease with an owner. */
-  readonly isRepeated: boolean;
-  readonly holdsIsolatedJob: boolean;
-  /** The number of its jobs that have been removed, from cluster version 11. It is stored above the flags. */
-  readonly removals: number;
-  /** The `worker` of its takes, which names its process, or an empty string. */
-  readonly name: string;
-};
-
-export const NEW_WORKER: Worker = {
   serial: 0,
   claim: 0,
+  /** Whether a second take has returned that claim. It is recorded only for a lease with an owner. */
   isRepeated: false,
   holdsIsolatedJob: false,
+  /** The number of its jobs that have been removed, from cluster version 11. It is stored above the flags. */
   removals: 0,
+  /** The `worker` of its takes, which names its process, or an empty string. */
   name: '',
 };
+
+export type Worker = Readonly<typeof NEW_WORKER>;
+
 const FLAGS = { holdsIsolatedJob: 1, isRepeated: 2 };
 const REMOVALS_UNIT = 256;
 const NAME_AT = 3 * U48_BYTES;

@@ -12,6 +12,7 @@ import {
 } from '../job.ts';
 import { countState, type Queue } from '../queue.ts';
 import type { Counters } from './catalog.ts';
+import type { JobGroups } from './job-groups.ts';
 import {
   countLane,
   countReasonBytes,
@@ -38,13 +39,6 @@ import { type Locations, readOwner } from './locations.ts';
 import { fieldOffset, rowKey, rowRange, type SummedTable, withLastField } from './rows.ts';
 import type { WallClock } from './wall-clock.ts';
 
-/** Counts and indexes the rows of each group (job-groups.ts). */
-type GroupTracker = {
-  track(row: ListRow, sign: 1 | -1): void;
-  trackPurged(row: ListRow): void;
-  isCounted(findKey: () => Buffer): boolean;
-};
-
 const ALL_KINDS = ['ready', 'isolated', 'delayed', 'dead', 'prioritized', 'held'] as const;
 
 /** The field of a queue with the lower bound of each index by time. */
@@ -69,14 +63,14 @@ export class JobLists {
   readonly #counters: Counters;
   readonly #locations: Locations;
   readonly #wallClock: WallClock;
-  readonly #groups: GroupTracker;
+  readonly #groups: JobGroups;
 
   constructor(
     table: SummedTable,
     counters: Counters,
     locations: Locations,
     wallClock: WallClock,
-    groups: GroupTracker,
+    groups: JobGroups,
   ) {
     this.#groups = groups;
     this.#table = table;
@@ -139,10 +133,6 @@ export class JobLists {
     if (run.priority === row.run.priority || row.list === 'held')
       return this.#insert(queue, { ...row, run });
     return this.add(queue, row.list, run, row.details);
-  }
-
-  addDead(queue: Queue, job: Job, reason: string): void {
-    this.add(queue, 'dead', job, { ...NO_DETAILS, reason: Buffer.from(reason) });
   }
 
   /**

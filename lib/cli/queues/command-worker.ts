@@ -3,11 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, Job, Worker } from '../../client/client.ts';
 import { abortable } from '../../client/common/abort.ts';
 import { clientError } from '../../client/common/request.ts';
-import {
-  abortForShutdown,
-  conclude,
-  returnUnused,
-} from '../../client/features/queues/delivered-job.ts';
+import { controlOf } from '../../client/features/queues/delivered-job.ts';
 import { describeReason, withoutStack } from '../../client/features/queues/reason.ts';
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
@@ -71,8 +67,7 @@ export class CommandWorker {
 
   /** Unlike the deadline of `Worker.close`, this keeps the lease until the commands have ended. */
   #interrupt(): void {
-    const reason = clientError('work', 'CLOSED', 'the worker stopped the command to shut down');
-    this.worker.consumer.interrupt(withoutStack(reason));
+    this.worker.consumer.interrupt(closed('the worker stopped the command to shut down'));
   }
 
   killAll(): void {
@@ -91,7 +86,7 @@ export class CommandWorker {
     } catch (reason) {
       output?.close();
       await this.#onStartFailure(reason as NodeJS.ErrnoException);
-      return await returnUnused(job);
+      return await controlOf(job).settle({ as: 'unused' });
     }
     this.#processes.add(running);
     const failure = await this.#supervise(running, job);
@@ -106,13 +101,12 @@ export class CommandWorker {
       this.isOutputClosed = true;
       this.close();
       const reason = `${failure}, because the output of the worker was closed`;
-      return await conclude(job, { kind: 'interrupted', reason });
+      return await controlOf(job).conclude({ kind: 'interrupted', reason });
     }
     warn(`raftmq: job ${job.id} failed on attempt ${job.attempt}: ${printable(failure)}`);
     // A job whose lease has ended is no longer this worker's to retry.
-    return await conclude(job, { kind: 'retried', reason: describeReason(failure) }).catch(
-      () => {},
-    );
+    const retried = controlOf(job).conclude({ kind: 'retried', reason: describeReason(failure) });
+    return await retried.catch(() => {});
   }
 
   #isSnooze(failure: string): boolean {
@@ -172,12 +166,7 @@ export class CommandWorker {
         stopRemaining(running, { graceMs: this.#spec.grace ?? killAfterMs, killAfterMs, isUrgent }),
       ]);
       if (isShutdown)
-        abortForShutdown(
-          job,
-          withoutStack(
-            clientError('work', 'CLOSED', `${failure} while the worker was shutting down`),
-          ),
-        );
+        controlOf(job).abort('shutdown', closed(`${failure} while the worker was shutting down`));
       return failure;
     } catch (reason) {
       await terminate(running, killAfterMs);
@@ -193,6 +182,10 @@ export class CommandWorker {
     if (!this.worker.signal.aborted) await sleep(SIGNAL_SKEW_MS);
     return this.worker.signal.aborted;
   }
+}
+
+function closed(message: string): Error {
+  return withoutStack(clientError('work', 'CLOSED', message));
 }
 
 /** An environment cannot hold a NUL character. */

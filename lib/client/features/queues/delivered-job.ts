@@ -45,16 +45,8 @@ export class DeliveredJob implements Job {
     this.#delivery = delivery;
   }
 
-  static returnUnused(job: Job): Promise<void> {
-    return (job as DeliveredJob).#delivery.settle({ as: 'unused' });
-  }
-
-  static conclude(job: Job, outcome: Outcome): Promise<void> {
-    return (job as DeliveredJob).#delivery.conclude(outcome);
-  }
-
-  static abortForShutdown(job: Job, reason: unknown): void {
-    (job as DeliveredJob).#delivery.abort('shutdown', reason);
+  static controlOf(job: Job): JobControl {
+    return (job as DeliveredJob).#delivery;
   }
 
   get signal(): AbortSignal {
@@ -102,4 +94,4 @@ export class DeliveredJob implements Job {
 }
 
 /** `raftmq work` returns a job whose command cannot start, and reports how the others end itself. */
-export const { returnUnused, conclude, abortForShutdown } = DeliveredJob;
+export const { controlOf } = DeliveredJob;

@@ -11,8 +11,8 @@ import type {
 import type { Logger } from '../../util/logger.ts';
 import { rateLimited } from '../../util/logger.ts';
 import { HistorySpace } from '../admission/job-history.ts';
-import { Timer } from '../common/timer.ts';
-import { type RequestContext, runOrFail } from '../requests/responder.ts';
+import type { Timer } from '../common/timer.ts';
+import type { RequestContext } from '../requests/responder.ts';
 import type { WallClockReports } from './wall-clock-reports.ts';
 
 /** The most room that the leader grants. Above it, changes of the free space need no entry. */
@@ -56,7 +56,7 @@ export class NoticeRoom {
       intervalMs: LOG_INTERVAL_MS,
       now: clock.now,
     });
-    this.#timer = new Timer(clock, () => runOrFail(context, () => this.onApplied()));
+    this.#timer = context.createTimer(() => this.onApplied());
   }
 
   /** The proposal of an earlier term may have been lost. The first entry of a new term resumes the work. */
@@ -98,10 +98,6 @@ export class NoticeRoom {
     const payload = pack({ id: 0, op: 'queue.forward', ...limits, ...named });
     this.#wallClock.beforeJobsChange();
     this.#context.submit({ kind: 'Proposed', proposals: [{ requestId, payload }] });
-  }
-
-  stop(): void {
-    this.#timer.stop();
   }
 
   /** Returns the queues with an unforwarded letter whose notice fits now. It warns about the others, and checks again later. */

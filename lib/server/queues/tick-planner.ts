@@ -4,8 +4,8 @@ import { CLOCK_STEP_MS } from '../../raft/log-clock.ts';
 import type { UnplannedTick } from '../../storage/queue-hooks.ts';
 import { findCronProblem, findNextTick } from '../../util/cron.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
-import { Timer } from '../common/timer.ts';
-import { type RequestContext, runOrFail } from '../requests/responder.ts';
+import type { Timer } from '../common/timer.ts';
+import type { RequestContext } from '../requests/responder.ts';
 import type { WallClockReports } from './wall-clock-reports.ts';
 
 /** The limits on the ticks that are computed in one iteration of the event loop. */
@@ -29,7 +29,7 @@ export class TickPlanner {
     this.#context = context;
     this.#wallClock = wallClock;
     this.#logger = rateLimited(context.logger, { by: ['timeZone'], now: context.clock.now });
-    this.#timer = new Timer(context.clock, () => runOrFail(context, () => this.onApplied()));
+    this.#timer = context.createTimer(() => this.onApplied());
   }
 
   /** The plans of an earlier term may have been lost. */
@@ -61,10 +61,6 @@ export class TickPlanner {
     }
     if (serials.length > 0) this.#propose(serials, times);
     else if (unplanned.length > 0) this.#timer.start(0);
-  }
-
-  stop(): void {
-    this.#timer.stop();
   }
 
   #restart(delayMs: number): void {

@@ -8,7 +8,7 @@ import type { Raw } from '../../protocol/msgpack/raw.ts';
 import type { Span } from '../../protocol/msgpack/span.ts';
 import type { ChannelMessages } from '../channels/messages.ts';
 import { PART_BYTES_MAX } from '../channels/paced-port.ts';
-import { Timer } from '../common/timer.ts';
+import type { Timer } from '../common/timer.ts';
 import type { PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
@@ -43,11 +43,7 @@ export class ChannelSends {
 
   constructor(context: RequestContext) {
     this.#context = context;
-    this.#lazyTimer = new Timer(context.clock, () => this.#replyToPublished());
-  }
-
-  stop(): void {
-    this.#lazyTimer.stop();
+    this.#lazyTimer = context.createTimer(() => this.#replyToPublished());
   }
 
   handle(pending: PendingRequest): void {

@@ -8,7 +8,7 @@ import type { Index, Millis, NodeId } from '../../raft/types.ts';
 import { DigestComparer } from '../../storage/digest-comparer.ts';
 import type { StateDigest } from '../../storage/state-machine-hooks.ts';
 import { DivergenceError } from '../../util/errors.ts';
-import { Timer } from '../common/timer.ts';
+import type { Timer } from '../common/timer.ts';
 import { type DigestVerdict, judgeDigests, type StateSums } from './digest-verdict.ts';
 import type { RequestContext } from './responder.ts';
 
@@ -41,11 +41,7 @@ export class ConsistencyCheck {
 
   constructor(context: RequestContext) {
     this.#context = context;
-    this.#timer = new Timer(context.clock, () => this.onApplied());
-  }
-
-  stop(): void {
-    this.#timer.stop();
+    this.#timer = context.createTimer(() => this.onApplied());
   }
 
   /** Starts a check if there is a new digest and the interval has passed. */

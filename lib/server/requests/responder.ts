@@ -17,6 +17,7 @@ import { describeException } from '../../util/describe-exception.ts';
 import { StorageError } from '../../util/errors.ts';
 import { type Logger, rateLimited } from '../../util/logger.ts';
 import type { ChannelSend } from '../channels/messages.ts';
+import type { Timer } from '../common/timer.ts';
 import type { ServiceContext } from '../context.ts';
 import type { SnapshotService } from '../snapshots/manager.ts';
 import type { SpaceManager } from '../space/manager.ts';
@@ -39,6 +40,8 @@ export type RequestContext = ServiceContext & {
   readonly publish: (send: ChannelSend) => void;
   /** Stops the node, for a failure in work that was deferred. */
   readonly fail: (reason: unknown) => void;
+  /** Returns a timer that runs `task` through `runOrFail`, and that stops with the node. */
+  readonly createTimer: (task: () => void) => Timer;
   /** Null if the state machine does not support snapshots. */
   readonly snapshotter: SnapshotService | null;
   /** Omitted if the node does not watch its disk space. */

@@ -5,11 +5,11 @@ import type { WallRange } from '../../raft/log-clock.ts';
 import { isFeatureEnabled } from '../../raft/membership/cluster-version.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index } from '../../raft/types.ts';
-import { Timer } from '../common/timer.ts';
+import type { Timer } from '../common/timer.ts';
 import { WALL_STEP_MS, type WallClocks } from '../peers/peer-clocks.ts';
 import { changesJobs, type WallClockReports } from '../queues/wall-clock-reports.ts';
 import type { PendingRequest } from '../requests/pending.ts';
-import { type RequestContext, runOrFail } from '../requests/responder.ts';
+import type { RequestContext } from '../requests/responder.ts';
 
 const RETRY_MS = 20;
 
@@ -33,10 +33,10 @@ export class DowntimeGate {
   constructor(context: Context, reports: WallClockReports) {
     this.#context = context;
     this.#reports = reports;
-    this.#timer = new Timer(context.clock, () => {
+    this.#timer = context.createTimer(() => {
       // The core drops requests for clock entries during a transfer of the leadership.
       if (context.stateMachine.applied === context.getStatus()?.last) this.#logged = null;
-      runOrFail(context, () => this.#release());
+      this.#release();
     });
   }
 
@@ -77,10 +77,6 @@ export class DowntimeGate {
     if (!this.isHolding) return;
     if (this.#isOpen(() => false)) for (const resume of this.#held.splice(0)) resume();
     else if (!this.#timer.isPending) this.#timer.start(RETRY_MS);
-  }
-
-  stop(): void {
-    this.#timer.stop();
   }
 
   #isOpen(startsUse: () => boolean): boolean {

@@ -5,6 +5,7 @@ import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Applied } from '../../storage/state-machine.ts';
 import { type ClientMessage, isDisconnect, type LinkEvent } from '../../transport/network.ts';
 import { Admission } from '../admission/admission.ts';
+import { Timer } from '../common/timer.ts';
 import type { ServiceContext } from '../context.ts';
 import { ParkedReads } from '../parked/reads.ts';
 import { RepeatedReads } from '../parked/repeated-reads.ts';
@@ -31,7 +32,12 @@ import {
 } from '../requests/forward.ts';
 import { type PendingRequest, PendingTable } from '../requests/pending.ts';
 import { ReplyBuffer } from '../requests/reply-buffer.ts';
-import { type RequestContext, RequestExceptions, RequestResponder } from '../requests/responder.ts';
+import {
+  type RequestContext,
+  RequestExceptions,
+  RequestResponder,
+  runOrFail,
+} from '../requests/responder.ts';
 import { SnapshotRequests } from '../requests/snapshot-requests.ts';
 import {
   assignLogIndexes,
@@ -87,6 +93,7 @@ export class RequestHandler {
   readonly #gate: DowntimeGate;
   readonly #planner: TickPlanner;
   readonly #noticeRoom: NoticeRoom;
+  readonly #timers: Timer[] = [];
   #status: RaftStatus | null = null;
 
   constructor(
@@ -109,6 +116,7 @@ export class RequestHandler {
       responder,
       exceptions,
       getStatus,
+      createTimer: (task: () => void) => this.#createTimer(task),
     };
     this.#context = context;
     this.#admin = new AdminRequests(context);
@@ -338,15 +346,17 @@ export class RequestHandler {
     if (this.#status?.role === 'leader') this.#admin.transferForShutdown();
   }
 
+  #createTimer(task: () => void): Timer {
+    const timer = new Timer(this.#context.clock, () => runOrFail(this.#context, task));
+    this.#timers.push(timer);
+    return timer;
+  }
+
   /** Cancels the handler's timers, once the node has stopped. */
   stop(): void {
     this.#admission.stop();
-    this.#consistencyCheck.stop();
     this.#parked.stop();
-    this.#sends.stop();
-    this.#gate.stop();
-    this.#planner.stop();
-    this.#noticeRoom.stop();
+    for (const timer of this.#timers) timer.stop();
   }
 
   /** Replies `SHUTTING_DOWN` to every request. It uses neither the core nor the database. */

@@ -2,6 +2,7 @@
 
 import { advanceGates } from '../groups/gates.ts';
 import { holdBack } from '../groups/turns.ts';
+import { restorePlace } from '../job.ts';
 import type { Queue } from '../queue.ts';
 import { moveNextSchedules } from '../repeat/kept-schedules.ts';
 import { trimCompleted } from '../retention/completed-retention.ts';
@@ -11,7 +12,7 @@ import { returnClaim } from '../settle/settle.ts';
 import type { QueueDatabase } from '../store.ts';
 import type { CleanupTask, LeaseEnd } from '../tables/cleanup-tasks.ts';
 import { estimateWork } from '../tables/completed-jobs.ts';
-import { weighRun } from '../tables/list-rows.ts';
+import { findReadyList, weighRun } from '../tables/list-rows.ts';
 import { COMPLETED_DEADLINE_ID, type WallDeadline } from '../tables/wall-clock.ts';
 import { continueGroupPurge, dropIfPurged } from './group-purge.ts';
 
@@ -57,13 +58,14 @@ export function promoteDue(database: QueueDatabase, queue: Queue, limit: number)
   const { queues, now } = database;
   if (queues.rules.hasOlderDueJobs(database)) return 0;
   queues.touch(queue);
-  return queues.lists.promoteDue(
-    queue,
-    now,
-    limit,
-    (job, details) => holdBack(database, queue, job, details),
-    (row) => dropIfPurged(database, queue, row),
-  );
+  return queues.lists.removeDue(queue, now, limit, (row) => {
+    if (dropIfPurged(database, queue, row)) return;
+    const [{ run }, details] = [row, { ...row.details, wallAt: 0 }];
+    queues.lists.remove(queue, row);
+    restorePlace(run);
+    if (!holdBack(database, queue, run, details))
+      queues.lists.add(queue, findReadyList(run), run, details);
+  });
 }
 
 /**

@@ -1,5 +1,4 @@
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';
-import type { JobState } from '../../../protocol/client/queue-fields.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../../protocol/client/request.ts';
 import type { Job } from '../job.ts';
@@ -57,43 +56,9 @@ export function removeJobs(
 /** The lanes of each state, in the order of a purge. Held jobs go first, or they would get the turns of the others. */
 const PURGE_LANES = { ...LANES, ready: [HELD_LANE, ...DELIVERY_LANES] };
 
-/**
- * Removes one page of the jobs in a state. Unlike `purgeAll`, it cannot leave the rows to a later
- * task, because the size of a single state is known only by reading them.
- */
-function purgeState(
-  database: QueueDatabase,
-  queue: Queue,
-  state: Exclude<JobState, 'completed'>,
-): { readonly purged: number; readonly remaining: number } {
-  const { queues } = database;
-  let purged = 0;
-  if (state === 'running') {
-    const limit = JOBS_PER_OPERATION_MAX + queue.stopping;
-    for (const claim of queues.claims.firstOfQueue(queue.id, limit)) {
-      const ids = new Set(claim.jobs.map(({ id }) => id));
-      purged += queues.rules.removeRunning(database, queue, claim, ids);
-    }
-  }
-  for (const lane of state === 'running' ? [] : PURGE_LANES[state]) {
-    const rows = queues.lists.first(queue, lane, JOBS_PER_OPERATION_MAX - purged);
-    for (const row of rows.toSorted(byPlaceFirst)) {
-      queues.lists.shift(queue, row, row.run.count);
-      discard(database, queue, [row.run]);
-      purged += row.run.count;
-    }
-  }
-  queues.touch(queue);
-  return { purged, remaining: countRemaining(queue, state) };
-}
-
 /** The end of a turn moves a row that waits for it, so those must be gone by then. */
 function byPlaceFirst(a: ListRow, b: ListRow): number {
   return Number(hasPlace(b)) - Number(hasPlace(a));
-}
-
-function countRemaining(queue: Queue, state: JobState): number {
-  return countState(queue, state) - (state === 'running' ? queue.stopping : 0);
 }
 
 /** Removes all jobs that are not running, and returns their number. */
@@ -173,7 +138,9 @@ export function purge(database: QueueDatabase, command: Purge): Purged {
   if (keepRepeating && state) return purgePage(database, queue, state, after);
   if (keepRepeating) return queues.rules.purgeOthers(database, queue, after);
   const before = queue.repeating;
-  const result = state ? purgeState(database, queue, state) : { purged: purgeAll(database, queue) };
+  const result = state
+    ? purgePage(database, queue, state, null, false)
+    : { purged: purgeAll(database, queue) };
   return before > queue.repeating ? { ...result, repeating: before - queue.repeating } : result;
 }
 
@@ -191,33 +158,40 @@ function mustWait(
   return group !== null && groups.open({ queueId: queue.id, group: group.text }).purge > 0;
 }
 
-/** Examines one page of jobs. It needs a cursor, because the repeating ones can fill any number of pages. */
+/**
+ * Removes one page of jobs. Unlike `purgeAll`, it cannot leave the rows to a later task, because the size of a
+ * single state is known only by reading them. If repeating jobs stay, it needs a cursor, because they can fill any number of pages.
+ */
 export function purgePage(
   database: QueueDatabase,
   queue: Queue,
   state: Exclude<Purge['state'], 'completed'>,
   after: string | null,
+  keepsRepeating = true,
 ): Purged {
-  const [{ queues }, cursor, limit] = [database, parseCursor(after), JOBS_PER_OPERATION_MAX];
+  const [{ queues }, isRunning] = [database, state === 'running'];
+  // Without a cursor, the page must reach past the jobs that are stopping already.
+  const limit = JOBS_PER_OPERATION_MAX + (isRunning && !keepsRepeating ? queue.stopping : 0);
   const source = state === 'running' ? state : state && PURGE_LANES[state];
-  const found = findWholeRows(queues, queue, source ?? WAITING_LANES, cursor, limit);
-  const others = found.filter(({ job }) => !queues.keys.repeats(job));
-  const [before, ids] = [
-    countJobs(queue) - queue.stopping,
-    new Set(others.map(({ job }) => job.id)),
-  ];
+  const found = findWholeRows(queues, queue, source ?? WAITING_LANES, parseCursor(after), limit);
+  const others = found.filter(({ job }) => !keepsRepeating || !queues.keys.repeats(job));
+  const before = countJobs(queue) - queue.stopping;
+  const ids = new Set(others.map(({ job }) => job.id));
   for (const claim of new Set(others.flatMap((it) => it.claim ?? [])))
     queues.rules.removeRunning(database, queue, claim, ids);
   // A repeating job has a row of its own, so no row has jobs of both kinds.
   const rows = [...new Set(others.flatMap((it) => it.row ?? []))];
   for (const row of rows.sort(byPlaceFirst)) {
-    queues.lists.remove(queue, row);
+    if (keepsRepeating) queues.lists.remove(queue, row);
+    else queues.lists.shift(queue, row, row.run.count);
     discard(database, queue, [row.run]);
   }
   queues.touch(queue);
   const completed = state === null ? purgeCompleted(queues, queue) : 0;
   const [purged, last] = [before - countJobs(queue) + queue.stopping + completed, found.at(-1)];
-  const remaining = state ? countRemaining(queue, state) : countJobs(queue) - queue.running;
+  const left = state ? countState(queue, state) : countJobs(queue) - queue.running;
+  const remaining = left - (isRunning ? queue.stopping : 0);
+  if (!keepsRepeating) return { purged, remaining };
   if (!last || found.length < limit || remaining === 0) return { purged, ...LAST_PAGE };
   return { purged, remaining, next: last.position.toString('hex') };
 }

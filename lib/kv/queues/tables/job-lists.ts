@@ -199,28 +199,11 @@ export class JobLists {
     if (after > 0) this.#insert(queue, { ...row, run: sliceRun(run, before + 1, after) });
   }
 
-  /**
-   * Makes up to `limit` delayed runs ready if they are due, and returns their number.
-   *
-   * @param holdBack Returns a row if it has put the job elsewhere.
-   * @param drop Returns true if it has removed the row.
-   */
-  promoteDue(
-    queue: Queue,
-    now: number,
-    limit: number,
-    holdBack: (job: Job, details: Details) => ListRow | null,
-    drop: (row: ListRow) => boolean,
-  ): number {
+  /** Passes up to `limit` delayed rows that are due to `remove`, which must remove each, and returns their number. */
+  removeDue(queue: Queue, now: number, limit: number, remove: (row: ListRow) => void): number {
     const from = rowKey('delayed', [queue.lists, queue.dueAt]);
     const due = this.#table.firstRows([from, rowKey('delayed', [queue.lists, now + 1])], limit);
-    for (const row of due.map(decodeListRow)) {
-      if (drop(row)) continue;
-      const [{ run }, details] = [row, { ...row.details, wallAt: 0 }];
-      this.remove(queue, row);
-      restorePlace(run);
-      if (!holdBack(run, details)) this.add(queue, findReadyList(run), run, details);
-    }
+    for (const row of due) remove(decodeListRow(row));
     const rest = [due.at(-1)?.key ?? from, rowKey('delayed', [queue.lists + 1])] as const;
     const [next] = this.#table.firstRows(rest, Math.min(1, queue.delayed));
     queue.dueAt = next ? decodeJob(next.value).readyAt : 0;

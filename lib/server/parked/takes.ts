@@ -262,19 +262,12 @@ export class ParkedTakes implements ParkedKind<WaitingTake> {
 
   /** Returns the line of the take, or null if the take was rejected instead. */
   #park(take: WaitingTake, pending: PendingRequest): WaitingLine | null {
-    const { responder, clock } = this.#context;
-    this.#context.pending.markReplied(pending, 0);
     const error = this.#findObstacle(take);
     if (error) {
-      const rejected = this.#context.pending.add(
-        take.requester,
-        take.request,
-        'write',
-        clock.now(),
-      );
-      responder.reply(rejected, error);
+      this.#context.responder.reply(pending, error);
       return null;
     }
+    this.#context.pending.markReplied(pending, 0);
     const line = this.#lines.get(take.command.queue) ?? new WaitingLine(take.command.queue);
     this.#lines.set(line.queue, line);
     if (this.#hasLimits(line.queue)) take.ticket = this.#tickets.acquire(take.command);

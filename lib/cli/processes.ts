@@ -2,6 +2,7 @@ import { fork } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
+import { clearStatusLine } from './terminal.ts';
 
 /**
  * The shutdown requests of a process. Each promise resolves with a reason for the log, and never
@@ -152,4 +153,25 @@ async function forEachLine(output: Readable, onLine: (line: string) => void): Pr
     for (const line of lines) onLine(line);
   }
   if (rest !== '') onLine(rest);
+}
+
+/** Runs `cleanUp` when the command is interrupted, and then ends the process by that signal. */
+export function beforeSignalExit(
+  signals: readonly NodeJS.Signals[],
+  cleanUp: () => void,
+): Disposable {
+  const removeListeners = (): void => {
+    for (const signal of signals) process.off(signal, onSignal);
+  };
+  const onSignal = (signal: NodeJS.Signals): void => {
+    removeListeners();
+    clearStatusLine();
+    try {
+      cleanUp();
+    } finally {
+      process.kill(process.pid, signal);
+    }
+  };
+  for (const signal of signals) process.on(signal, onSignal);
+  return { [Symbol.dispose]: removeListeners };
 }

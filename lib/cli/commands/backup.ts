@@ -18,11 +18,12 @@ import {
 } from '../connection-options.ts';
 import { hideFromGit } from '../hide-from-git.ts';
 import { findNodeDirectory } from '../node-paths.ts';
+import { beforeSignalExit } from '../processes.ts';
 import { withProgress } from '../progress.ts';
 import { isConfigured, resolveConfig } from '../settings.ts';
 import type { BACKUP } from '../syntax/files.ts';
 import type { ParsedArgs } from '../syntax/types.ts';
-import { clearStatusLine, printLine, warn } from '../terminal.ts';
+import { printLine, warn } from '../terminal.ts';
 
 type Args = ParsedArgs<typeof BACKUP>;
 
@@ -39,7 +40,7 @@ export async function run(args: Args): Promise<number> {
   const out = parseOut(args);
   const root = parseDirectory(args);
   // The listeners come first, so that no signal can end the process once the files exist.
-  using _signals = onStopSignal(() => file[Symbol.dispose]());
+  using _signals = beforeSignalExit(STOP_SIGNALS, () => file[Symbol.dispose]());
   // A download may start again on another node, so only a complete backup enters a pipe.
   const isPiped = out === '-';
   using file = await BackupFile.create(isPiped ? null : out);
@@ -129,22 +130,4 @@ async function writeBackup(
   const config = resolveConfig(args);
   const local = { root, config, listsNodes: isConfigured(args, 'nodes'), endpoints };
   return await backUpLocalNode(local, { ...base, connection: resolveCredentials(args) });
-}
-
-/** Runs `cleanUp` when the command is interrupted, and then ends the process by that signal. */
-function onStopSignal(cleanUp: () => void): Disposable {
-  const removeListeners = (): void => {
-    for (const signal of STOP_SIGNALS) process.off(signal, onSignal);
-  };
-  const onSignal = (signal: NodeJS.Signals): void => {
-    removeListeners();
-    clearStatusLine();
-    try {
-      cleanUp();
-    } finally {
-      process.kill(process.pid, signal);
-    }
-  };
-  for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
-  return { [Symbol.dispose]: removeListeners };
 }

@@ -3,6 +3,7 @@ import { type Queue, RaftmqError } from '../../client/client.ts';
 import { toJson, toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
 import type { Target } from '../connection-options.ts';
+import { beforeSignalExit } from '../processes.ts';
 import { formatInvocation } from '../settings.ts';
 import { printLine, warn } from '../terminal.ts';
 import { reportRequestFailure } from './failure.ts';
@@ -29,12 +30,8 @@ export async function printResult(
     const command = formatCommand(queue, `--result ${job.id}`);
     warn(`raftmq: job ${job.id} may still run; to wait for it again, run: ${command}`);
   };
-  // The caller of a publish has not seen the ID yet. The repeated signal then ends the process.
-  const onSignal = (signal: NodeJS.Signals): void => {
-    explainHowToWait();
-    process.kill(process.pid, signal);
-  };
-  for (const signal of STOP_SIGNALS) process.once(signal, onSignal);
+  // The caller of a publish has not seen the ID yet.
+  using _signals = beforeSignalExit(STOP_SIGNALS, explainHowToWait);
   try {
     const result = await queue.result(job.id, { timeoutMs: wait });
     if (json) printLine(toJson({ ...job, result }));
@@ -46,8 +43,6 @@ export async function printResult(
     else reportRequestFailure(reason, false, target);
     if (!FINAL_CODES.includes(reason.code)) explainHowToWait();
     return 1;
-  } finally {
-    for (const signal of STOP_SIGNALS) process.off(signal, onSignal);
   }
 }
 

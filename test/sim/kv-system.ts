@@ -4,7 +4,7 @@ import { checkWitness } from '../../lib/sim/history/witness.ts';
 import type { ClientsPlan, Plan } from '../../lib/sim/plan.ts';
 import type { Prng } from '../../lib/sim/prng.ts';
 import type { Workload } from '../../lib/sim/system-under-test.ts';
-import { SharedSessions } from '../../lib/sim/workloads/shared-sessions.ts';
+import type { SharedSessions } from '../../lib/sim/workloads/shared-sessions.ts';
 import type { ExpiringSystem } from './checkers/long-expiry.ts';
 import { readDatabasePlan } from './database-plan.ts';
 import { openInMemory } from './env/database-memory.ts';
@@ -16,6 +16,7 @@ import type { BuiltInSystem } from './simulation.ts';
 import { generateColdKeyRequest } from './workloads/cold-keys.ts';
 import { EXPIRING_IN_DATABASE } from './workloads/expiring-items.ts';
 import { GroupRequests, hasGroups } from './workloads/group-requests.ts';
+import { OrderedSessions } from './workloads/ordered-sessions.ts';
 import { QueueRequests } from './workloads/queue-requests.ts';
 import { generateVersionedRequest } from './workloads/versioned-requests.ts';
 
@@ -109,7 +110,7 @@ class KvWorkload implements Workload<KvRequest> {
     this.#coldKeys = readDatabasePlan(plan).coldKeys;
     if (!clients.hasSessions) return;
     const open = { op: 'session.open', ttl: clients.ttlMs };
-    this.sessions = new SharedSessions<KvRequest>(open, ({ op }) => WRITES.includes(op));
+    this.sessions = new OrderedSessions(open, ({ op }) => WRITES.includes(op));
   }
 
   draw(prng: Prng, id: number): KvRequest {

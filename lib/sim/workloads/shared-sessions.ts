@@ -1,4 +1,3 @@
-import { findOperation } from '../../protocol/client/operations.ts';
 import type { OperationResult } from '../history/operation.ts';
 import type { ClientSession, SessionWorkload } from '../system-under-test.ts';
 
@@ -6,8 +5,6 @@ import type { ClientSession, SessionWorkload } from '../system-under-test.ts';
 const CLIENTS_PER_SESSION = 3;
 /** Clients acknowledge only occasionally, so that late duplicates still find their cached reply. */
 const ACKED_EVERY = 8;
-/** One in this many writes of a key names earlier writes, which other clients may not have committed yet. */
-const BEHIND_EVERY = 3;
 
 type SessionFields = { readonly op: string; readonly session?: unknown; readonly seq?: unknown };
 
@@ -44,10 +41,7 @@ export class SharedSessions<A extends SessionFields> implements SessionWorkload<
     const pending = (this.#pending.get(id) ?? new Set()).add(seq);
     this.#pending.set(id, pending);
     const acked = seq % ACKED_EVERY === 0 ? { acked: Math.min(...pending) - 1 } : {};
-    const behind = seq % 2 === 0 ? seq - 1 : [seq - 2, seq - 1];
-    const isOrdered =
-      seq % BEHIND_EVERY === 0 && findOperation(request.op, true)?.touches === 'key';
-    return { ...request, session: id, seq, ...acked, ...(isOrdered && { behind }) };
+    return { ...request, session: id, seq, ...acked };
   }
 
   /** Records that the client of a write has its result or has given up. */

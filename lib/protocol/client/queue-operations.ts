@@ -104,6 +104,9 @@ const QUEUE_WRITE = { ...WRITE, touches: 'queues', renewsTtl: false } as const;
 const TIMED_WRITE = { ...QUEUE_WRITE, renewsTtl: true } as const;
 const SETTLEMENT = { settlesJobs: true, isUpkeep: true } as const;
 const QUEUE_READ = { ...PLAIN_READ, touches: 'queues' } as const;
+const INSPECTION = { ...QUEUE_READ, needs: needs.manages } as const;
+const MANAGEMENT = { needs: needs.manages, mayGrow: false, isAudited: true } as const;
+const BY_LEADER = { needs: null, role: 'admin', mayGrow: false } as const;
 
 export const QUEUE_OPERATIONS = {
   'queue.publish': {
@@ -202,30 +205,25 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.retry': {
     ...TIMED_WRITE,
-    needs: needs.manages,
+    ...MANAGEMENT,
     since: FEATURES.queues,
-    mayGrow: false,
     args: {
       queue: QUEUE,
       ids: { ...JOB_IDS, optional: true, isSelector: true },
       from: FROM_ID,
       group: { ...ONE_GROUP, isSelector: true },
     },
-    isAudited: true,
   },
   'queue.promote': {
     ...TIMED_WRITE,
-    needs: needs.manages,
+    ...MANAGEMENT,
     since: FEATURES.queueLimits,
-    mayGrow: false,
     args: { queue: QUEUE, ids: JOB_IDS },
-    isAudited: true,
   },
   'queue.purge': {
     ...QUEUE_WRITE,
-    needs: needs.manages,
+    ...MANAGEMENT,
     since: FEATURES.queues,
-    mayGrow: false,
     args: {
       queue: QUEUE,
       state: { ...NEW_OPTION, type: 'jobState', isSelector: true },
@@ -233,44 +231,35 @@ export const QUEUE_OPERATIONS = {
       after: { ...SCHEDULE_OPTION, type: 'bound' },
       group: { ...ONE_GROUP, isSelector: true },
     },
-    isAudited: true,
   },
   'queue.remove': {
     ...QUEUE_WRITE,
-    needs: needs.manages,
+    ...MANAGEMENT,
     since: FEATURES.jobControl,
-    mayGrow: false,
     isStep: true,
     stepSince: FEATURES.jobKeys,
     args: { queue: QUEUE, ids: { ...JOB_IDS, optional: true }, key: JOB_KEY },
-    isAudited: true,
   },
   /** The leader logs the ticks that it has computed for repeating jobs (lib/kv/queues/repeat/repetition.ts). */
   'queue.plan': {
     ...QUEUE_WRITE,
-    needs: null,
+    ...BY_LEADER,
     since: FEATURES.jobKeys,
-    role: 'admin',
-    mayGrow: false,
     isIdempotent: true,
     args: { serials: JOB_IDS, times: { ...JOB_IDS, max: EPOCH_MS_MAX } },
   },
   /** The leader removes completed jobs whose space a write needs (lib/server/admission/job-history.ts). */
   'queue.trim': {
     ...QUEUE_WRITE,
-    needs: null,
+    ...BY_LEADER,
     since: FEATURES.jobHistory,
-    role: 'admin',
-    mayGrow: false,
     args: { queue: QUEUE, keep: { ...ID, min: 0 } },
   },
   /** The leader logs how much space the notices of dead letters may take (lib/server/queues/notice-room.ts). */
   'queue.forward': {
     ...TIMED_WRITE,
-    needs: null,
+    ...BY_LEADER,
     since: FEATURES.deadLetterQueues,
-    role: 'admin',
-    mayGrow: false,
     args: {
       room: { ...ID, min: 0 },
       bytesMax: { ...ID, optional: true },
@@ -294,30 +283,24 @@ export const QUEUE_OPERATIONS = {
   },
   'queue.resume': {
     ...QUEUE_WRITE,
-    needs: needs.manages,
+    ...MANAGEMENT,
     since: FEATURES.jobControl,
-    mayGrow: false,
     isIdempotent: true,
     args: { queue: QUEUE, group: PAUSED_GROUP },
-    isAudited: true,
   },
   'queue.delete': {
     ...QUEUE_WRITE,
-    needs: needs.manages,
+    ...MANAGEMENT,
     since: FEATURES.queues,
-    mayGrow: false,
     args: { queue: QUEUE },
-    isAudited: true,
   },
   'queue.info': {
-    ...QUEUE_READ,
-    needs: needs.manages,
+    ...INSPECTION,
     since: FEATURES.queues,
     args: { queue: QUEUE, group: ONE_GROUP, ...READ_OPTIONS },
   },
   'queue.groups': {
-    ...QUEUE_READ,
-    needs: needs.manages,
+    ...INSPECTION,
     since: FEATURES.groupIndex,
     args: {
       queue: QUEUE,
@@ -338,8 +321,7 @@ export const QUEUE_OPERATIONS = {
     },
   },
   'queue.dead': {
-    ...QUEUE_READ,
-    needs: needs.manages,
+    ...INSPECTION,
     since: FEATURES.queues,
     args: {
       queue: QUEUE,
@@ -350,14 +332,12 @@ export const QUEUE_OPERATIONS = {
     },
   },
   'queue.get': {
-    ...QUEUE_READ,
-    needs: needs.manages,
+    ...INSPECTION,
     since: FEATURES.jobControl,
     args: { queue: QUEUE, job: { ...ID, optional: true }, key: JOB_KEY, ...READ_OPTIONS },
   },
   'queue.result': {
-    ...QUEUE_READ,
-    needs: needs.manages,
+    ...INSPECTION,
     since: FEATURES.jobHistory,
     canWait: true,
     args: { queue: QUEUE, job: ID, wait: WAIT, ...READ_OPTIONS },
@@ -377,8 +357,7 @@ export const QUEUE_OPERATIONS = {
     },
   },
   'queue.jobs': {
-    ...QUEUE_READ,
-    needs: needs.manages,
+    ...INSPECTION,
     since: FEATURES.jobControl,
     args: {
       queue: QUEUE,

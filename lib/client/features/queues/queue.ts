@@ -332,18 +332,10 @@ export class Queue<Value = unknown> {
   ): Promise<{ readonly purged: number; readonly repeating?: number }> {
     const op = 'queue.purge';
     checkOptions(op, options, ['state', 'group', 'keepRepeating', ...REQUEST_OPTIONS]);
-    const [{ state, group, keepRepeating, ...others }, { args }] = [options, QUEUE_OPERATIONS[op]];
-    // A state that is undefined by mistake must not remove the jobs in every state.
-    if ('state' in options) checkArgument(op, 'state', state, args.state);
-    checkGroup(op, options);
-    if (keepRepeating != null)
-      checkArgument(op, 'keepRepeating', keepRepeating, args.keepRepeating);
-    const wanted = {
-      ...(state && { state }),
-      ...(group && { group }),
-      keepRepeating: keepRepeating ?? true,
-    };
-    return await runInPages(this.#queues, op, this.name, others, planPurge(wanted));
+    // A state or group that is undefined by mistake stays among the arguments, where it is rejected.
+    const { timeoutMs, signal, keepRepeating, ...selectors } = options;
+    const plan = planPurge({ ...selectors, keepRepeating: keepRepeating ?? true });
+    return await runInPages(this.#queues, op, this.name, { timeoutMs, signal }, plan);
   }
 
   /**

@@ -1,5 +1,5 @@
 import { fork } from 'node:child_process';
-import { EventEmitter, once } from 'node:events';
+import { type EventEmitter, once } from 'node:events';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { clearStatusLine } from './terminal.ts';
@@ -42,26 +42,20 @@ export function listenForStop(
   timeoutMs: number,
   now: () => number = performance.now.bind(performance),
 ): StopSignals {
-  const emitter = new EventEmitter();
-  const reasonFor = (event: string): Promise<string> =>
-    once(emitter, event).then(([reason]) => reason);
+  const [stop, exit] = [Promise.withResolvers<string>(), Promise.withResolvers<string>()];
   let stoppingSince: number | null = null;
   let timer: NodeJS.Timeout | undefined;
 
   const requestStop = (reason: string): void => {
     if (stoppingSince !== null) return;
     stoppingSince = now();
-    if (timeoutMs < Infinity) {
-      timer = setTimeout(
-        () => emitter.emit('forceExit', `shutdown timed out after ${timeoutMs / 1000} s`),
-        timeoutMs,
-      );
-    }
-    emitter.emit('stop', reason);
+    if (timeoutMs < Infinity)
+      timer = setTimeout(exit.resolve, timeoutMs, `shutdown timed out after ${timeoutMs / 1000} s`);
+    stop.resolve(reason);
   };
   const onSignal = (signal: string): void => {
     const isRepeated = stoppingSince !== null && now() - stoppingSince > DUPLICATE_SIGNAL_MS;
-    if (isRepeated) emitter.emit('forceExit', `second ${signal}`);
+    if (isRepeated) exit.resolve(`second ${signal}`);
     else requestStop(signal);
   };
   const listeners: readonly (readonly [string, (value: string) => void])[] = [
@@ -73,13 +67,12 @@ export function listenForStop(
     ],
     ['disconnect', () => requestStop('the parent process exited')],
   ];
-  const [stopRequested, exitForced] = [reasonFor('stop'), reasonFor('forceExit')];
   for (const [name, listener] of listeners) source.on(name, listener);
   // If the parent died while this process was loading, the disconnect event has already fired.
   if (source.connected === false) requestStop('the parent process exited');
   return {
-    stopRequested,
-    exitForced,
+    stopRequested: stop.promise,
+    exitForced: exit.promise,
     requestStop,
     close: () => {
       clearTimeout(timer);

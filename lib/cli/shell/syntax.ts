@@ -25,10 +25,7 @@ export type LibraryCall = { readonly kind: 'Call' } & (
 
 type LibraryCommand = Omit<CommandSyntax, 'parameters'> & {
   readonly name: LibraryCall['name'];
-  readonly parameters: readonly {
-    readonly name: keyof typeof PARSERS;
-    readonly optional: boolean;
-  }[];
+  readonly parameters: readonly ReturnType<typeof required>[];
 };
 
 /** The parser of each parameter. The library validates the names of queues and locks. */
@@ -45,39 +42,33 @@ const PARSERS = {
   NAME: ({ text }: Word) => text,
 } as const;
 
+const required = (name: keyof typeof PARSERS) => ({ name, optional: false });
+const optional = (name: keyof typeof PARSERS) => ({ name, optional: true });
+
 const LIBRARY_COMMANDS: readonly LibraryCommand[] = [
   {
     name: 'publish',
-    parameters: [
-      { name: 'QUEUE', optional: false },
-      { name: 'VALUE', optional: false },
-    ],
+    parameters: [required('QUEUE'), required('VALUE')],
     help: 'add a job to QUEUE, and print its ID',
   },
   {
     name: 'queues',
-    parameters: [
-      { name: 'QUEUE', optional: true },
-      { name: 'STATE', optional: true },
-    ],
+    parameters: [optional('QUEUE'), optional('STATE')],
     help: `list the queues, show QUEUE, or list its first ${LISTED_JOBS_MAX} jobs in STATE, such as ready or dead`,
   },
   {
     name: 'groups',
-    parameters: [
-      { name: 'QUEUE', optional: false },
-      { name: 'GROUP', optional: true },
-    ],
+    parameters: [required('QUEUE'), optional('GROUP')],
     help: `list the first ${LISTED_JOBS_MAX} groups of QUEUE, or show why GROUP waits, and its first jobs`,
   },
   {
     name: 'lock',
-    parameters: [{ name: 'NAME', optional: false }],
+    parameters: [required('NAME')],
     help: 'wait for the lock NAME, and hold it until unlock or the end of the shell',
   },
   {
     name: 'unlock',
-    parameters: [{ name: 'NAME', optional: false }],
+    parameters: [required('NAME')],
     help: 'release a lock that this shell holds',
   },
 ];

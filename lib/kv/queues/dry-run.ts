@@ -1,4 +1,9 @@
-import type { OperationsWith, Step, TxnStep } from '../../protocol/client/operations.ts';
+import {
+  OPERATIONS,
+  type OperationsWith,
+  type Step,
+  type TxnStep,
+} from '../../protocol/client/operations.ts';
 import { TXN_REMOVALS_MAX } from '../../protocol/client/queue-operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import { jobLost, tooManyJobs, tooManyRemovals } from '../stored-errors.ts';
@@ -14,17 +19,8 @@ const TXN_JOBS_MAX = 10_000;
 export type QueueStepName = OperationsWith<{ isStep: true; touches: 'queues' }>;
 type QueueStep = Step<QueueStepName>;
 
-/** The number of jobs that each step publishes or acknowledges, and that it removes. */
-const JOB_COUNTS: {
-  readonly [Name in QueueStepName]: (step: Step<Name>) => readonly [number, number];
-} = {
-  'queue.publish': ({ values }) => [values.length, 0],
-  'queue.ack': ({ ids }) => [ids.length, 0],
-  'queue.remove': ({ ids }) => [0, ids?.length ?? 1],
-};
-
 function isQueueStep(step: TxnStep): step is QueueStep {
-  return Object.hasOwn(JOB_COUNTS, step.op);
+  return OPERATIONS[step.op].touches === 'queues';
 }
 
 /** Returns the error that a queue step of a txn would produce, or null. */
@@ -37,9 +33,8 @@ export function findQueueStepError(
   const fork = { queues: queues.fork(), now, lagMs, state };
   let [jobs, removals] = [0, 0];
   for (const step of steps) {
-    const counts = JOB_COUNTS[step.op](step as never);
-    jobs += counts[0];
-    removals += counts[1];
+    if (step.op === 'queue.remove') removals += step.ids?.length ?? 1;
+    else jobs += (step.op === 'queue.ack' ? step.ids : step.values).length;
     if (jobs > TXN_JOBS_MAX) return tooManyJobs(TXN_JOBS_MAX);
     if (removals > TXN_REMOVALS_MAX) return tooManyRemovals(TXN_REMOVALS_MAX);
     const error = tryStep(fork, step);

@@ -97,12 +97,8 @@ export class AuditLog {
 
   #tallyOf(op: string, client: string | null): Tally {
     const key = JSON.stringify([op, client]);
-    let tally = this.#tallies.get(key);
-    if (!tally) {
-      tally = { fields: { op, client }, linesBySource: new Map(), lines: 0, suppressed: 0 };
-      this.#tallies.set(key, tally);
-    }
-    return tally;
+    const empty = { fields: { op, client }, linesBySource: new Map(), lines: 0, suppressed: 0 };
+    return this.#tallies.getOrInsert(key, empty);
   }
 }
 

@@ -65,6 +65,8 @@ const ID = { type: 'uint', min: 1, max: 2 ** 48 - 1 } as const;
 const JOB_IDS = { ...ID, type: 'ids' } as const;
 const FROM_ID = { ...ID, min: 0, optional: true, defaultValue: 0 } as const;
 const LIMIT = { type: 'uint', optional: true, min: 1, max: JOBS_PER_OPERATION_MAX } as const;
+const PAGE_LIMIT = { ...LIMIT, defaultValue: 100 } as const;
+const PAGE_OF_NAMES = { from: { type: 'bound', optional: true }, limit: PAGE_LIMIT } as const;
 const NEW_OPTION = { optional: true, since: FEATURES.jobControl } as const;
 const JOB_KEY = { type: 'key', optional: true, since: FEATURES.jobKeys } as const;
 const SCHEDULE_OPTION = { optional: true, since: FEATURES.runTicks } as const;
@@ -305,8 +307,7 @@ export const QUEUE_OPERATIONS = {
     args: {
       queue: QUEUE,
       prefix: { type: 'bound', optional: true },
-      from: { type: 'bound', optional: true },
-      limit: { ...LIMIT, defaultValue: 100 },
+      ...PAGE_OF_NAMES,
       ...READ_OPTIONS,
     },
   },
@@ -314,22 +315,12 @@ export const QUEUE_OPERATIONS = {
     ...QUEUE_READ,
     needs: needs.managesEverything,
     since: FEATURES.queues,
-    args: {
-      from: { type: 'bound', optional: true },
-      limit: { ...LIMIT, defaultValue: 100 },
-      ...READ_OPTIONS,
-    },
+    args: { ...PAGE_OF_NAMES, ...READ_OPTIONS },
   },
   'queue.dead': {
     ...INSPECTION,
     since: FEATURES.queues,
-    args: {
-      queue: QUEUE,
-      from: FROM_ID,
-      limit: { ...LIMIT, defaultValue: 100 },
-      group: ONE_GROUP,
-      ...READ_OPTIONS,
-    },
+    args: { queue: QUEUE, from: FROM_ID, limit: PAGE_LIMIT, group: ONE_GROUP, ...READ_OPTIONS },
   },
   'queue.get': {
     ...INSPECTION,
@@ -363,7 +354,7 @@ export const QUEUE_OPERATIONS = {
       queue: QUEUE,
       state: { type: 'jobState', optional: true },
       after: { type: 'bound', optional: true },
-      limit: { ...LIMIT, defaultValue: 100 },
+      limit: PAGE_LIMIT,
       repeating: { ...SCHEDULE_OPTION, type: 'boolean' },
       reverse: { ...SCHEDULE_OPTION, type: 'boolean' },
       offset: { ...FROM_ID, ...HISTORY_OPTION },

@@ -423,8 +423,10 @@ export class Client {
    * @example
    * for (const { lease, remaining } of await client.listLeases()) console.log(lease, remaining);
    */
-  listLeases(options: Op.ReadOptions & RequestOptions = NO_OPTIONS): Promise<Op.LeaseSummary[]> {
-    return this.#calls.listLeases(options);
+  async listLeases(
+    options: Op.ReadOptions & RequestOptions = NO_OPTIONS,
+  ): Promise<Op.LeaseSummary[]> {
+    return (await this.#calls.listAll('lease.list', options))['leases'] as Op.LeaseSummary[];
   }
 
   /**

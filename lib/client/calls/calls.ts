@@ -174,11 +174,12 @@ export class Calls {
     });
   }
 
-  async listLeases(options: RequestOptions): Promise<Op.LeaseSummary[]> {
-    const args = prepareCall('lease.list', {}, options);
-    const deadline = this.deadline('lease.list', options);
+  /** Reads a whole listing within one deadline. */
+  async listAll(op: OperationName, options: RequestOptions): Promise<Result> {
+    const args = prepareCall(op, {}, options);
+    const deadline = this.deadline(op, options);
     const request = (op: string, args: Arguments) => this.send(op, args, deadline.requestOptions());
-    return (await readListing(request, 'lease.list', args))['leases'] as Op.LeaseSummary[];
+    return await readListing(request, op, args);
   }
 
   /** Starts the deadline of a call that makes several requests. */

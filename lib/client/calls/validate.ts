@@ -380,16 +380,13 @@ const OPTION_NAMES = new Map<OperationName, readonly string[]>();
 
 /** Returns the names of the options of the method that sends `op`. */
 export function listOptions(op: OperationName): readonly string[] {
-  let names = OPTION_NAMES.get(op);
-  if (names === undefined) {
+  return OPTION_NAMES.getOrInsertComputed(op, () => {
     const args = Object.entries<Argument>(OPERATIONS[op].args);
     const own = args.flatMap(([name, { optional, notInLibrary }]) =>
       optional && !notInLibrary ? libraryName(name) : [],
     );
-    names = [...own, ...REQUEST_OPTIONS, ...WIRE_FIELDS];
-    OPTION_NAMES.set(op, names);
-  }
-  return names;
+    return [...own, ...REQUEST_OPTIONS, ...WIRE_FIELDS];
+  });
 }
 
 /**

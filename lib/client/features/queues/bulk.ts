@@ -36,7 +36,7 @@ export async function runInPages<Op extends BulkOperation>(
   options: RequestOptions,
   plan: Plan,
 ): Promise<Record<(typeof COUNT_FIELDS)[Op][0], number>> {
-  const deadline = queues.deadline(op, options);
+  const deadline = queues.calls.deadline(op, options);
   const [verb] = COUNT_FIELDS[op];
   const sums: Record<string, number> = { [verb]: 0 };
   const counting =
@@ -49,7 +49,7 @@ export async function runInPages<Op extends BulkOperation>(
     };
   try {
     const rest = await queues.inOrder(op, { queue }, (send) => plan(counting(send)));
-    await rest?.(counting((args, limits) => queues.call(op, args, limits)));
+    await rest?.(counting((args, limits) => queues.calls.call(op, args, limits)));
   } catch (reason) {
     const count = sums[verb];
     if (!count || !(reason instanceof RaftmqError)) throw reason;

@@ -48,7 +48,7 @@ export async function finishJobs(queues: Queues, waitMs: number, scope: JobScope
 /** Later jobs are not awaited, because replicas that keep running would start them forever. */
 async function waitForRuns(queues: Queues, options: ReadOptions): Promise<void> {
   const { clock } = queues.environment;
-  const { members } = (await queues.call('members', {}, options)) as MembersResult;
+  const { members } = (await queues.calls.call('members', {}, options)) as MembersResult;
   // The last replica has no majority, and must not wait for one unless a job is running.
   const local = { ...options, read: 'stale' } as const;
   if (members.length === 1 || (await listQueues(queues, local)).length === 0) return;

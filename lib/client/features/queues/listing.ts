@@ -36,7 +36,7 @@ export async function* listGroups(
   type Page = { readonly groups: GroupSummary[]; readonly next: string | null };
   const op = 'queue.groups';
   checkOptions(op, options, ['prefix', 'read', ...REQUEST_OPTIONS]);
-  const read = (from: string) => queues.call(op, { queue, from }, options) as Promise<Page>;
+  const read = (from: string) => queues.calls.call(op, { queue, from }, options) as Promise<Page>;
   for await (const { groups } of readPages('', read, ({ next }) => next)) yield* groups;
 }
 
@@ -66,7 +66,11 @@ export async function* listJobs<Value>(
       offset: after === undefined ? offset : undefined,
       limit: limit == null ? undefined : Math.min(remaining, JOBS_PER_OPERATION_MAX),
     };
-    const page = (await queues.call(op, { queue, ...wanted }, { ...others, ...paging })) as Page;
+    const page = (await queues.calls.call(
+      op,
+      { queue, ...wanted },
+      { ...others, ...paging },
+    )) as Page;
     remaining -= page.jobs.length;
     return page;
   };

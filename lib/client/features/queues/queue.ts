@@ -2,18 +2,12 @@ import type { QueueSummary, WireRecord } from '../../../protocol/client/queue-fi
 import { QUEUE_OPERATIONS, removeFrames } from '../../../protocol/client/queue-operations.ts';
 import { describeValue } from '../../../util/describe-value.ts';
 import type { Inlined } from '../../../util/inlined.ts';
-import { readListing } from '../../calls/listing.ts';
 import { readPages } from '../../calls/pages.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import type { ItemStream } from '../../common/item-stream.ts';
 import type { ReadOptions } from '../../common/operations.ts';
 import { isOptionsObject } from '../../common/options.ts';
-import {
-  type Arguments,
-  clientError,
-  NO_OPTIONS,
-  type RequestOptions,
-} from '../../common/request.ts';
+import { clientError, NO_OPTIONS, type RequestOptions, type Result } from '../../common/request.ts';
 import { byIds, planPurge, planRetry, runInPages } from './bulk.ts';
 import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
 import { resolveDelay } from './delay.ts';
@@ -194,7 +188,7 @@ export class Queue<Value = unknown> {
     rejectBareKey(op, id);
     if (!isOptionsObject(id)) checkArgument(op, 'id', id, QUEUE_OPERATIONS[op].args.job);
     const selector = isOptionsObject(id) ? { key: resolveKey(op, id) } : { job: id };
-    const { job } = await this.#queues.call(op, { queue: this.name, ...selector }, options);
+    const { job } = await this.#queues.calls.call(op, { queue: this.name, ...selector }, options);
     return job == null ? undefined : toJobRecord(job as WireRecord<Value>);
   }
 
@@ -376,8 +370,8 @@ export class Queue<Value = unknown> {
     return { deleted: (await this.#call('queue.delete', options))['deleted'] as boolean };
   }
 
-  #call(op: keyof typeof QUEUE_OPERATIONS, options: object): ReturnType<Queues['call']> {
-    return this.#queues.call(op, { queue: this.name }, options);
+  #call(op: keyof typeof QUEUE_OPERATIONS, options: object): Promise<Result> {
+    return this.#queues.calls.call(op, { queue: this.name }, options);
   }
 }
 
@@ -387,9 +381,6 @@ export async function listQueues(
   options: QueueReadOptions,
 ): Promise<Types.QueueInfo[]> {
   checkOptions('queue.list', options, ['read', ...REQUEST_OPTIONS]);
-  const deadline = queues.deadline('queue.list', options);
-  const read = (_: string, args: Arguments) =>
-    queues.call('queue.list', args, { ...options, ...deadline.requestOptions() });
-  const listing = await readListing(read, 'queue.list', { from: '' });
+  const listing = await queues.calls.listAll('queue.list', options);
   return (listing['queues'] as readonly QueueSummary[]).map(toQueueInfo);
 }

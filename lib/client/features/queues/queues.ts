@@ -1,7 +1,6 @@
 import type { OperationName } from '../../../protocol/client/operations.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../../protocol/client/request.ts';
 import { type Calls, prepareCall } from '../../calls/calls.ts';
-import type { Deadline } from '../../calls/deadline.ts';
 import { encodeValue } from '../../calls/validate.ts';
 import { describeClosed } from '../../common/closure.ts';
 import { RaftmqError } from '../../common/error.ts';
@@ -32,10 +31,10 @@ type SendPart = (args: Arguments, options: RequestOptions, isLast: boolean) => P
 export class Queues implements SkipListener {
   readonly environment: FeatureEnvironment;
   /** The polls of `Queue.idle`. */
-  readonly infoReads = new SharedReads((queue) => this.call('queue.info', { queue }, {}));
+  readonly infoReads = new SharedReads((queue) => this.calls.call('queue.info', { queue }, {}));
   /** The queues about which `Queue.idle` has warned. */
   readonly reportedAsStuck = new Set<string>();
-  readonly #calls: Calls;
+  readonly calls: Calls;
   /** Waiting jobs have limits of their own, because the batches in flight count as requests too. */
   readonly #limits: PendingLimits;
   readonly #publishers: Publishers;
@@ -53,7 +52,7 @@ export class Queues implements SkipListener {
   ) {
     const timeoutMs = settings.timeoutMs ?? TIMEOUT_MS_DEFAULT;
     this.environment = environment;
-    this.#calls = calls;
+    this.calls = calls;
     this.#limits = createValueLimits(settings, pendingMax);
     const context = { clock: environment.clock, request: calls.sendChained, timeoutMs };
     this.#publishers = new Publishers(calls.order, context);
@@ -72,23 +71,6 @@ export class Queues implements SkipListener {
     return this.#consumers.size > 0;
   }
 
-  call(op: OperationName, args: Arguments, options: object & RequestOptions): Promise<Result> {
-    return this.#calls.call(op, args, options);
-  }
-
-  /** Sends a read that a node may park. It does not count against `pendingMax`, so it cannot block other calls. */
-  sendWaiting(
-    op: OperationName,
-    args: Arguments,
-    signal: AbortSignal | undefined,
-  ): Promise<Result> {
-    return this.#calls.sendChained(op, args, { signal, isUnlimited: true });
-  }
-
-  deadline(op: OperationName, options: RequestOptions): Deadline {
-    return this.#calls.deadline(op, options);
-  }
-
   /** @throws {RaftmqError} If the value cannot be encoded, or too many jobs are waiting. */
   publish(queue: string, value: unknown, options: PublishOptions): OutgoingJob['result'] {
     this.checkOpen('queue.publish');
@@ -103,7 +85,7 @@ export class Queues implements SkipListener {
     named: Arguments,
     call: (send: SendPart) => Promise<T>,
   ): Promise<T> {
-    return this.#calls.order.during(op, named, (position) =>
+    return this.calls.order.during(op, named, (position) =>
       call((args, options, isLast) => this.#sendPart(op, args, options, { position, isLast })),
     );
   }
@@ -114,7 +96,7 @@ export class Queues implements SkipListener {
     options: RequestOptions,
     part: NonNullable<SubmitOptions['part']>,
   ): Promise<Result> {
-    const [send, wireArgs] = [this.#calls.sendAs(part), prepareCall(op, args, options)];
+    const [send, wireArgs] = [this.calls.sendAs(part), prepareCall(op, args, options)];
     if (op !== 'queue.remove' || !this.#publishers.has(args['queue'] as string))
       return await send(op, wireArgs, options);
     try {
@@ -131,7 +113,7 @@ export class Queues implements SkipListener {
     await Promise.all(
       [...this.#consumers.keys()].map((consumer) => consumer.suspendIfIdle(skipped)),
     );
-    await Promise.all([this.#calls.order.drainQueues(), this.environment.client.drainAcks?.()]);
+    await Promise.all([this.calls.order.drainQueues(), this.environment.client.drainAcks?.()]);
   }
 
   /** Keeps a consumer until it has ended, so that closing the client can abort it. */

@@ -22,7 +22,8 @@ export async function waitForResult(
   const stall = stalls.track('result', `waiting for a result of the queue ${queue}`);
   const request = async (signal: AbortSignal | undefined): Promise<unknown> => {
     const args = { queue, job: id, wait: Math.min(WAIT_MS, Number(options.timeoutMs ?? WAIT_MS)) };
-    const send = () => queues.sendWaiting(OP, args, signal);
+    // A read that a node may park does not count against `pendingMax`, so it cannot block other calls.
+    const send = () => queues.calls.sendChained(OP, args, { signal, isUnlimited: true });
     for (;;) {
       queues.checkOpen(OP);
       const reply = await retry(clock, { stall, signal }, send);

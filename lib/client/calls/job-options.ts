@@ -84,6 +84,11 @@ export function findRepeatProblem(repeat: Arguments): string | null {
   return `everyMs must be an integer from 1 to ${DELAY_MS_MAX}, found ${describeValue(everyMs)}`;
 }
 
+/** Returns `replace` for a repeating job. Cluster version 10 does not imply it, and rejects it with a group. */
+export function toWireReplace({ replace, group }: Arguments): boolean | undefined {
+  return (replace as boolean | undefined) ?? (group == null || undefined);
+}
+
 /** Converts a valid `repeat`. The result is a copy, so later changes to the original have no effect. */
 export function toWireRepeat({ cron, timeZone, everyMs }: Arguments): WireRepeat {
   if (cron == null) return { every: everyMs as number };

@@ -1,6 +1,6 @@
 import type * as Op from '../common/operations.ts';
 import { type Arguments, clientError } from '../common/request.ts';
-import { toWireRepeat, toWireTime } from './job-options.ts';
+import { toWireRepeat, toWireReplace, toWireTime } from './job-options.ts';
 import { DURATION_NAMES, roundUpTtl } from './validate.ts';
 
 /**
@@ -40,5 +40,6 @@ function convertStep(step: Arguments): Arguments {
   const { at, repeat } = step;
   const renamed = renameTimes('txn', step);
   if (at != null) return { ...renamed, at: toWireTime(at) };
-  return repeat == null ? renamed : { ...renamed, repeat: toWireRepeat(repeat as Arguments) };
+  if (repeat == null) return renamed;
+  return { ...renamed, repeat: toWireRepeat(repeat as Arguments), replace: toWireReplace(step) };
 }

@@ -1,5 +1,6 @@
 import test from 'ava';
 import type { Client, Job, PublishOptions, TxnOp } from '../../../lib/client/client.ts';
+import { testCluster } from '../../../lib/testing/index.ts';
 import { fileContext } from '../../support/file-context.ts';
 import { type InProcessCluster, startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
@@ -215,4 +216,19 @@ test('keepDead keeps the newest dead letters, until it is reset', async (t) => {
   t.deepEqual(await failJobs([5]), [3, 4, 5]);
   t.deepEqual((await queue.configure({ keepDead: { count: 0 } })).keepDead, { count: 0 });
   t.deepEqual(await failJobs([6]), []);
+});
+
+test('a publish and a step apply a new schedule at cluster version 10 too', async (t) => {
+  const cluster = await testCluster({ size: 1, settings: { clusterVersion: 10 } });
+  t.teardown(() => cluster.close());
+  const { client } = cluster;
+  const queue = client.queue('q');
+  const every = (everyMs: number) => ({ key: 'k', repeat: { everyMs } });
+  const { id } = await queue.publish(1, every(60_000));
+  await queue.publish(2, every(70_000));
+  t.like(await queue.get(id), { value: 2, ...every(70_000) });
+  const then: TxnOp[] = [{ op: 'queue.publish', queue: 'q', values: [3], ...every(80_000) }];
+  await client.txn({ then });
+  await queue.publish(4, { ...every(90_000), replace: false });
+  t.like(await queue.get(id), { value: 3, ...every(80_000) });
 });

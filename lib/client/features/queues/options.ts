@@ -7,7 +7,13 @@ import {
   type WireOptions,
 } from '../../../protocol/client/queue-fields.ts';
 import { describeValue } from '../../../util/describe-value.ts';
-import { findJobProblem, JOB_HINTS, toWireRepeat, toWireTime } from '../../calls/job-options.ts';
+import {
+  findJobProblem,
+  JOB_HINTS,
+  toWireRepeat,
+  toWireReplace,
+  toWireTime,
+} from '../../calls/job-options.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import { isOptionsObject } from '../../common/options.ts';
 import { type Arguments, checkTimeout, clientError, NO_OPTIONS } from '../../common/request.ts';
@@ -29,10 +35,6 @@ const PUBLISH_OPTIONS = [
   ),
   ...REQUEST_OPTIONS,
 ];
-const RATE_HINTS = new Map([
-  ['max', 'use rateLimit: { count, periodMs }'],
-  ['duration', 'use rateLimit: { count, periodMs }'],
-]);
 const SETTING_HINTS = new Map([
   ['attempts', 'use maxAttempts, with redeliver: true if an interrupted job must run again'],
   ['limiter', 'use rateLimit: { count, periodMs }'],
@@ -74,7 +76,7 @@ export function resolvePublishOptions(options: PublishOptions): JobArguments {
     priority: Number(priority ?? 0) || undefined,
     once: once ?? undefined,
     unique: unique ?? undefined,
-    replace: (repeat == null ? replace || null : replace) ?? undefined,
+    replace: repeat == null ? replace || undefined : toWireReplace(options),
     key: key ?? undefined,
     maxAttempts: maxAttempts ?? undefined,
     repeat: repeat == null ? undefined : toWireRepeat(repeat),
@@ -103,12 +105,9 @@ export function resolveSettings(settings: Arguments): Arguments {
 
 function resolveMap(setting: string, map: Arguments, fields: ArgumentTable): Arguments {
   const op = 'queue.configure';
-  checkOptions(
-    op,
-    map,
-    listNames(fields),
-    setting.startsWith('rateLimit') ? RATE_HINTS : undefined,
-  );
+  const bullNames = setting.startsWith('rateLimit') ? ['max', 'duration'] : [];
+  const hints = new Map(bullNames.map((name) => [name, `use ${setting}: { count, periodMs }`]));
+  checkOptions(op, map, listNames(fields), hints);
   const entries = Object.entries(fields).map(([name, argument]) => {
     const { libraryName = name } = argument;
     const value = map[libraryName];

@@ -193,7 +193,8 @@ async function change(
     return [result, describePurge(result.purged, result.repeating ?? 0)];
   }
   if (options.pause || options.resume) {
-    await (options.pause ? queue.pause({ ...scope, forMs: options.for }) : queue.resume(scope));
+    const time = options.for === undefined ? {} : { forMs: options.for };
+    await (options.pause ? queue.pause({ ...scope, ...time }) : queue.resume(scope));
     return [{ paused: options.pause === true }, options.pause ? 'paused' : 'resumed'];
   }
   if (options.delete) return [await queue.delete(), 'deleted'];

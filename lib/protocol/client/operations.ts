@@ -145,7 +145,7 @@ export type Argument = Omit<FieldSpec, 'fields'> & {
   /** Set if the argument may be omitted. It is then null, unless it has a `defaultValue`. */
   readonly optional?: true;
   /**
-   * Set if the argument limits what a request destroys. It may be omitted, but it cannot be nil, which
+   * Set if the argument limits what a request destroys or stops. It may be omitted, but it cannot be nil, which
    * is what an unset variable produces.
    */
   readonly isSelector?: true;

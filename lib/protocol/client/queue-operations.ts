@@ -278,7 +278,7 @@ export const QUEUE_OPERATIONS = {
     args: {
       queue: QUEUE,
       group: PAUSED_GROUP,
-      for: { ...DELAY, since: FEATURES.groupLimits, libraryName: 'forMs' },
+      for: { ...DELAY, since: FEATURES.groupLimits, libraryName: 'forMs', isSelector: true },
       owner: OWNER,
     },
     isAudited: true,

@@ -17,7 +17,7 @@ test('a wrong option of pause or resume is rejected, and changes nothing', async
   const [queue, paused] = [client.queue('q'), client.queue('paused')];
   await paused.pause();
   const groups = [undefined, null, '', 7].map((group) => ({ group }));
-  const times = [-1, Number.NaN, '5', 2 ** 50].map((forMs) => ({ ...A, forMs }));
+  const times = [null, -1, Number.NaN, '5', 2 ** 50].map((forMs) => ({ ...A, forMs }));
   for (const options of [...groups, ...times, { forMs: 5 }, { groups: ['a'] }, 'a']) {
     t.is(await outcomeOf(queue.pause(options as never)), 'BAD_REQUEST rejected', inspect(options));
     t.is(
@@ -26,6 +26,9 @@ test('a wrong option of pause or resume is rejected, and changes nothing', async
       inspect(options),
     );
   }
+  t.is(await outcomeOf(queue.pause({ ...A, forMs: undefined as never })), 'BAD_REQUEST rejected');
+  const nil = client.request('queue.pause', { queue: 'q', ...A, for: null });
+  await t.throwsAsync(nil, { message: /would widen the request/ });
   await t.throwsAsync(queue.pause({ forMs: 5 }), { message: /only a group can be paused/ });
   t.deepEqual(
     (await client.queues()).map(({ name, paused }) => [name, paused]),
@@ -41,6 +44,9 @@ test('info shows rateLimitPerGroup until null removes it, and a wrong one change
     const request = queue.configure({ maxAttempts: 9, rateLimitPerGroup: wrong as never });
     t.is(await outcomeOf(request), 'BAD_REQUEST rejected');
   }
+  await t.throwsAsync(queue.configure({ rateLimitPerGroup: { max: 1 } as never }), {
+    message: /use rateLimitPerGroup: { count, periodMs }/,
+  });
   t.like(await queue.info(), { rateLimitPerGroup, maxAttempts: 5 });
   await queue.configure({ rateLimitPerGroup: null });
   t.false('rateLimitPerGroup' in (await queue.info()));

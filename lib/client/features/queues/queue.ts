@@ -341,15 +341,11 @@ export class Queue<Value = unknown> {
    * await client.queue('emails').pause({ group: 'tenant-42', forMs: 30_000 });
    */
   async pause(
-    options: RequestOptions & {
-      readonly group?: string;
-      readonly forMs?: number | undefined;
-    } = NO_OPTIONS,
+    options: RequestOptions & { readonly group?: string; readonly forMs?: number } = NO_OPTIONS,
   ): Promise<void> {
-    const forMs = options?.forMs;
-    const rounded =
-      forMs == null ? options : { ...options, forMs: resolveDelay('queue.pause', forMs, 'forMs') };
-    await this.#call('queue.pause', rounded);
+    const op = 'queue.pause';
+    if (!isOptionsObject(options) || !('forMs' in options)) await this.#call(op, options);
+    else await this.#call(op, { ...options, forMs: resolveDelay(op, options.forMs, 'forMs') });
   }
 
   /**

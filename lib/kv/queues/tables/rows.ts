@@ -25,7 +25,7 @@ export const ROW_KINDS = {
   onceExpiry: 10,
   /** cleanup-tasks.ts */
   task: 11,
-  /** job-lists.ts */
+  /** list-rows.ts */
   prioritized: 12,
   unique: 13,
   /** locations.ts */
@@ -53,7 +53,7 @@ export const ROW_KINDS = {
   /** job-groups.ts */
   group: 26,
   turn: 27,
-  /** job-lists.ts */
+  /** list-rows.ts */
   held: 28,
   heldByTime: 29,
   unforwarded: 30,

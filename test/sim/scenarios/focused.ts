@@ -112,7 +112,9 @@ export async function runFailover(seed: number): Promise<void> {
   const clients = { ...plan.clients, thinkMs: ms / 16, hasPrograms: false, isWatched: false };
   // Only single-threaded nodes serve quorum reads.
   const changes = { actions, clients, troubleMs: 6 * ms, spares: [], threadedPart: 0 };
-  await checkPlan({ ...plan, ...changes }, kvSystem);
+  // In the newest version, the database's downtime gate hides whether a new leader defers its reads.
+  const old = seed % 2 === 0 ? [1, 2, 3] : plan.old;
+  await checkPlan({ ...plan, ...changes, old }, kvSystem);
 }
 
 /** Runs a cluster without scheduled faults through the latency and availability checks. */

@@ -177,6 +177,8 @@ export const SITUATIONS: readonly Situation[] = [
       troubleMs: 10 * ELECTION_MS_MAX,
       clients: { perConnection: 3, thinkMs: 20 },
       actions: COMMIT_CUTS,
+      // In the newest version, the database's downtime gate holds these reads before Raft sees them.
+      old: [1, 2, 3],
     },
     reaches: ['readAtNewLeader'],
   },

@@ -29,8 +29,8 @@ const DEADLINE_ELECTION_TIMEOUTS = 60;
 const DEADLINE_TTLS = 20;
 /** Far beyond that deadline, so that only a wake-up can end the wait in time. */
 const ENDLESS_MS = 600_000;
-/** How far the wall clock of a node may be wrong. A majority that is a day ahead would rightly expire the `once` keys. */
-const WALL_ERRORS_MS = [0, 0, 0, -86_400_000, -3000, 3000, 7_200_000];
+/** How far the wall clock of a node may be wrong. They span less than a day, because a step of a day would rightly expire the `once` keys. */
+const WALL_ERRORS_MS = [0, 0, 0, -72_000_000, -3000, 3000, 7_200_000];
 
 /**
  * A workload in which producers publish jobs and the client library's workers run them. `JobChecker`

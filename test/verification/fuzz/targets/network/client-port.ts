@@ -1,7 +1,10 @@
 import { deepStrictEqual, notEqual, ok } from 'node:assert/strict';
 import { Dealer } from 'zeromq';
 import type { Config } from '../../../../../config/schema.ts';
-import { parseMembershipChanges } from '../../../../../lib/protocol/client/command.ts';
+import {
+  parseMembershipChanges,
+  parseOperation,
+} from '../../../../../lib/protocol/client/command.ts';
 import { splitMaps } from '../../../../../lib/protocol/client/multi-request.ts';
 import { decodeRequest, encodeReply } from '../../../../../lib/protocol/client/request.ts';
 import { unpackMap } from '../../../../../lib/protocol/msgpack/decode.ts';
@@ -14,14 +17,16 @@ const REPLY_TIMEOUT_MS = 20_000;
 const DELIMITER = Buffer.alloc(0);
 
 /**
- * False for two kinds of valid request. A membership change with addresses would make the node connect
- * to them, and a read of a future revision would wait for its whole timeout.
+ * False for three kinds of valid request. A membership change with addresses would make the node connect
+ * to them, a read of a future revision would wait for its whole timeout, and `queue.lost` for its `wait`.
  */
 function isSafeToSend(frame: Uint8Array): boolean {
   const request = decodeRequest(frame);
   if ('refusal' in request) return true;
   const changes = parseMembershipChanges(request);
   if (Array.isArray(changes) && changes.some((change) => 'member' in change)) return false;
+  const parsed = request.op === 'queue.lost' ? parseOperation<'queue.lost'>(request) : null;
+  if (parsed && 'wait' in parsed && Number(parsed.wait) > 200) return false;
   return !request.args.has('atLeast') || request.timeoutMs <= 200;
 }
 

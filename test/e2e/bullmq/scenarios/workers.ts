@@ -58,6 +58,11 @@ export const WORKERS: readonly Scenario[] = [
   },
   {
     row: 'The events `failed` and `error`',
+    // The deletion of its queue cancels a job of raftmq, which is no error. A second `ack` is one.
+    raftmq: async (job, work) => {
+      await work();
+      if (job.value === 'vanishes') await job.ack().finally(() => job.ack());
+    },
     async script(s) {
       await s.add('a', { attempts: 2 }, { maxAttempts: 2 });
       await s.add('b');
@@ -70,7 +75,7 @@ export const WORKERS: readonly Scenario[] = [
       assert.deepEqual(s.errors.splice(0), [FAILURE, ...s.ifThrown(FAILURE)]);
       await s.call(
         (q) => q.obliterate({ force: true }),
-        (q) => q.delete(),
+        () => {},
       );
       s.end();
       await eventually(() => s.errors.length > 0);

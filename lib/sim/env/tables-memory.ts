@@ -77,7 +77,7 @@ export class ReadBuffer {
 export class MemoryTable implements Table {
   readonly #recordUndo: (undo: () => void) => void;
   readonly #reads: ReadBuffer;
-  protected readonly values = new Map<string, Buffer>();
+  protected readonly values: Map<string, Buffer> = new Map();
   /** The sorted keys, or null after a key was added or removed. */
   #sortedKeys: readonly string[] | null = null;
 

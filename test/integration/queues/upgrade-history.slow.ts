@@ -33,7 +33,7 @@ for (const [version, release] of [
       t.true(ready.length > 0);
       await kept.resume();
       await using _ = kept.work((job) => job.progress(job.id).then(() => job.value));
-      await kept.idle();
+      await kept.idle({ retries: false });
       const completed = await collect(kept.list({ state: 'completed' }));
       for (const { id, value, key, priority } of ready)
         t.like(

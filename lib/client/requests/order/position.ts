@@ -35,7 +35,7 @@ export class OrderPosition<Request> {
   /** The value of `line.repliedAtMs` when a held request last moved on. */
   releasedAfterMs = Number.NEGATIVE_INFINITY;
   /** Resolves when the position ends. It exists only if somebody waits for that. */
-  ended: PromiseWithResolvers<void> | null = null;
+  ended: { readonly promise: Promise<void>; resolve(): void } | null = null;
   readonly #index: KeyIndex<OrderPosition<Request>>;
 
   constructor(index: KeyIndex<OrderPosition<Request>>, named: NamedKeys, isRead: boolean) {

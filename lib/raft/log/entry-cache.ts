@@ -1,3 +1,4 @@
+import { assert } from '../../util/assert.ts';
 import type { Index } from '../types.ts';
 import {
   concatRecords,
@@ -75,6 +76,7 @@ export class EntryCache {
   push(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
     const chunk = createChunk(entries);
+    assert(chunk.first === this.#next, 'cached entries have consecutive indexes');
     // A chunk that fits no block would keep its buffer until only a full collection can free it.
     if (chunk.bytes > BLOCK_BYTES_MAX && chunk.count > 1) {
       const half = chunk.count >>> 1;

@@ -98,3 +98,9 @@ test('the entry cache releases the same entries, however they were appended', (t
     t.is(cache.bytes, 0);
   }
 });
+
+test('the entry cache rejects entries whose indexes do not follow its own', (t) => {
+  const entries = makeEntries(5, 1, 'command', [{ payload: Buffer.alloc(1) }]);
+  for (const first of [4, 6])
+    t.throws(() => new EntryCache(first, entries), { message: /consecutive indexes/ });
+});

@@ -14,7 +14,7 @@ export type NameRows<Value> = {
 
 /** All names of one queue, as they are now and as the table has them. */
 type CachedNames<Value> = {
-  readonly current: Map<string, Value>;
+  current: Map<string, Value>;
   stored: ReadonlyMap<string, Value>;
   /** The sum of `measureName` for `current`. */
   size: number;
@@ -144,7 +144,8 @@ export class NameIndex<Value> {
     for (const name of stored.keys()) if (!current.has(name)) this.#write(queueId, name, null);
     for (const [name, value] of current)
       if (stored.get(name) !== value) this.#write(queueId, name, value);
-    cached.stored = new Map(current);
+    // V8 links the obsolete tables of a map to their successors, so one old table would retain all later ones.
+    [cached.stored, cached.current] = [current, new Map(current)];
     cached.isChanged = false;
   }
 

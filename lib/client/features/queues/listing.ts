@@ -66,11 +66,8 @@ export async function* listJobs<Value>(
       offset: after === undefined ? offset : undefined,
       limit: limit == null ? undefined : Math.min(remaining, JOBS_PER_OPERATION_MAX),
     };
-    const page = (await queues.calls.call(
-      op,
-      { queue, ...wanted },
-      { ...others, ...paging },
-    )) as Page;
+    const args = { queue, ...wanted };
+    const page = (await queues.calls.call(op, args, { ...others, ...paging })) as Page;
     remaining -= page.jobs.length;
     return page;
   };

@@ -25,6 +25,8 @@ type CachedNames<Value> = {
 
 /** The limit on the cached names of all queues. It also bounds the work of a flush. */
 const CACHE_SIZE_MAX = 512 << 10;
+/** A read fills at most this much of the cache. That leaves room for the changes, so it never has to write. */
+const HALF_SIZE = CACHE_SIZE_MAX / 2;
 const NAME_OVERHEAD = 64;
 /** The most rows that are read at once to fill the cache. */
 const LOAD_ROWS_MAX = 1024;
@@ -36,19 +38,20 @@ const LOAD_ROWS_MAX = 1024;
  *
  * Most names of a busy queue come and go within milliseconds, and their rows would cost more than the
  * rest of the jobs. While such a queue has few jobs, all its names are therefore kept in memory, and
- * written only when the database is. That affects no result, so the caller keeps the checksum.
+ * written only when the database is. Of another queue, only the changes wait in memory until then.
+ * That affects no result, so the caller keeps the checksum.
  */
 export class NameIndex<Value> {
   readonly #table: Table;
   readonly #rows: NameRows<Value>;
   readonly #catalog: Pick<QueueCatalog, 'findById'>;
-  /** For a dry run, the real index and the changes to it. The table of a dry run lacks the cached names. */
-  readonly #fork: {
-    readonly base: NameIndex<Value>;
-    readonly changes: Map<string, Value | null>;
-  } | null;
+  /** For a dry run, the real index, because the table lacks the names that are in memory. */
+  readonly #base: NameIndex<Value> | undefined;
   readonly #cache = new Map<number, CachedNames<Value>>();
   #cacheSize = 0;
+  /** The unwritten changes of the other queues, with null for a removal, and the sum of their `measureName`. */
+  readonly #changes = new Map<number, Map<string, Value | null>>();
+  #changesSize = 0;
   /** The lookups in each other queue since the last flush. */
   readonly #lookups = new Map<number, number>();
 
@@ -61,33 +64,30 @@ export class NameIndex<Value> {
     this.#table = table;
     this.#rows = rows;
     this.#catalog = catalog;
-    this.#fork = base ? { base, changes: new Map() } : null;
+    this.#base = base;
   }
 
   get(queueId: number, name: string): Value | null {
-    if (this.#fork) {
-      const changed = this.#fork.changes.get(`${queueId} ${name}`);
-      return changed === undefined ? this.#fork.base.get(queueId, name) : changed;
-    }
-    const cached = this.#cache.get(queueId) ?? this.#tryLoad(queueId);
+    const cached = this.#base ? null : (this.#cache.get(queueId) ?? this.#tryLoad(queueId));
     if (cached) {
       cached.isUsed = true;
       return cached.current.get(name) ?? null;
     }
+    const changed = this.#changes.get(queueId)?.get(name);
+    if (changed !== undefined) return changed;
+    if (this.#base) return this.#base.get(queueId, name);
     const row = this.#table.get(textKey(this.#rows.kind, queueId, name));
     return row && this.#rows.decode(row);
   }
 
   /** Stores the value of a name, or removes the name if the value is null. */
   set(queueId: number, name: string, value: Value | null): void {
-    this.#fork?.changes.set(`${queueId} ${name}`, value);
     const cached = this.#cache.get(queueId);
-    if (cached === undefined) return this.#write(queueId, name, value);
-    const { current } = cached;
-    const countBefore = current.size;
-    if (value === null) current.delete(name);
-    else current.set(name, value);
-    const growth = (current.size - countBefore) * measureName(name);
+    if (cached === undefined) return this.#addChange(queueId, name, value);
+    const countBefore = cached.current.size;
+    if (value === null) cached.current.delete(name);
+    else cached.current.set(name, value);
+    const growth = (cached.current.size - countBefore) * measureName(name);
     cached.size += growth;
     cached.isChanged = true;
     this.#cacheSize += growth;
@@ -100,16 +100,20 @@ export class NameIndex<Value> {
   list(queueId: number, from: string, limit: number): readonly string[] {
     const cached = this.#cache.get(queueId);
     if (cached) return sortNames(cached.current.keys(), from).slice(0, limit);
-    const { kind } = this.#rows;
+    const [{ kind }, changes] = [this.#rows, this.#changes.get(queueId) ?? new Map()];
     const names: string[] = [];
-    for (const key of this.#table.keys(textKey(kind, queueId, from), rowRange(kind, queueId)[1]))
-      if (names.push(key.toString('utf8', fieldOffset(1))) >= limit) break;
-    return names;
+    for (const key of this.#table.keys(textKey(kind, queueId, from), rowRange(kind, queueId)[1])) {
+      const name = key.toString('utf8', fieldOffset(1));
+      if (!changes.has(name) && names.push(name) >= limit) break;
+    }
+    for (const [name, value] of changes) if (value !== null) names.push(name);
+    return sortNames(names, from).slice(0, limit);
   }
 
   /** Writes the changes, and forgets the queues that have not been used. It requires a transaction. */
   flush(): void {
     this.#lookups.clear();
+    this.#writeOtherChanges();
     for (const [queueId, cached] of this.#cache) {
       if (cached.isChanged) this.#writeChanges(queueId, cached);
       if (!cached.isUsed) this.#drop(queueId, cached);
@@ -130,13 +134,30 @@ export class NameIndex<Value> {
       const name = key.toString('utf8', fieldOffset(1));
       stored.set(name, this.#rows.decode(value));
       size += measureName(name);
-      // Purged jobs can still have names. Half of the cache is left for the queues in it to grow.
-      if (stored.size > lookups || this.#cacheSize + size > CACHE_SIZE_MAX / 2) return null;
+      // Purged jobs can still have names.
+      if (stored.size > lookups || this.#cacheSize + size > HALF_SIZE) return null;
     }
+    if (this.#cacheSize > HALF_SIZE) return null;
     const cached = { current: new Map(stored), stored, size, isChanged: false, isUsed: true };
     this.#cache.set(queueId, cached);
     this.#cacheSize += size;
+    for (const [name, value] of this.#changes.get(queueId) ?? []) this.set(queueId, name, value);
+    this.#changes.delete(queueId);
     return cached;
+  }
+
+  #addChange(queueId: number, name: string, value: Value | null): void {
+    const changes = this.#changes.getOrInsertComputed(queueId, () => new Map());
+    const countBefore = changes.size;
+    this.#changesSize += (changes.set(name, value).size - countBefore) * measureName(name);
+    if (this.#changesSize > HALF_SIZE && !this.#base) this.#writeOtherChanges();
+  }
+
+  #writeOtherChanges(): void {
+    for (const [queueId, changes] of this.#changes)
+      for (const [name, value] of changes) this.#write(queueId, name, value);
+    this.#changes.clear();
+    this.#changesSize = 0;
   }
 
   #writeChanges(queueId: number, cached: CachedNames<Value>): void {
@@ -156,18 +177,17 @@ export class NameIndex<Value> {
 
   #write(queueId: number, name: string, value: Value | null): void {
     const key = textKey(this.#rows.kind, queueId, name);
-    if (value === null) this.#table.remove(key);
-    else this.#table.put(key, this.#rows.encode(value));
+    if (value !== null) this.#table.put(key, this.#rows.encode(value));
+    // Most names end before they are written, and a tombstone would cost a write.
+    else if (this.#table.get(key) !== null) this.#table.remove(key);
   }
 }
 
 /** Returns the names from `from` on, in the order of their rows. That of strings differs beyond U+FFFF. */
 export function sortNames(names: Iterable<string>, from = ''): readonly string[] {
   const first = Buffer.from(from);
-  const later = Array.from(names, (name) => Buffer.from(name)).filter(
-    (it) => first.compare(it) <= 0,
-  );
-  return later.sort(Buffer.compare).map(String);
+  const all = Array.from(names, (name) => Buffer.from(name)).sort(Buffer.compare);
+  return all.filter((it) => first.compare(it) <= 0).map(String);
 }
 
 function measureName(name: string): number {

@@ -1,4 +1,4 @@
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { NEW_QUEUE, type Queue } from '../../../../lib/kv/queues/queue.ts';
 import { KEY_ROWS } from '../../../../lib/kv/queues/tables/job-keys.ts';
 import { NameIndex } from '../../../../lib/kv/queues/tables/name-index.ts';
@@ -16,18 +16,20 @@ function setUp(ready = 0) {
   return { tables, open, index: open() };
 }
 
-test('names that come and go between two flushes cost no writes', (t) => {
-  const { tables, index } = setUp();
-  tables.transaction(() => {
-    for (let id = 1; id <= 100; id += 1) {
-      t.is(index.get(1, `k${id}`), null);
-      index.set(1, `k${id}`, id);
-      index.set(1, `k${id - 1}`, null);
-    }
-    index.flush();
+for (const [size, ready] of Object.entries({ small: 0, large: 1_000_000 })) {
+  test(`names of a ${size} queue that come and go between two flushes cost no writes`, (t) => {
+    const { tables, index } = setUp(ready);
+    tables.transaction(() => {
+      for (let id = 1; id <= 100; id += 1) {
+        t.is(index.get(1, `k${id}`), null);
+        index.set(1, `k${id}`, id);
+        index.set(1, `k${id - 1}`, null);
+      }
+      index.flush();
+    });
+    t.is(tables.countWrites('t'), 1);
   });
-  t.is(tables.countWrites('t'), 1);
-});
+}
 
 test('a dry run sees the cached names and its own changes, and changes nothing', (t) => {
   const { tables, index, open } = setUp();
@@ -47,8 +49,8 @@ test('a dry run sees the cached names and its own changes, and changes nothing',
   );
 });
 
-test('the index matches a map while queues enter and leave its cache, and after a restart', (t) => {
-  const [{ tables, open }, random, model] = [setUp(), new Prng(1), new Map<string, number>()];
+function compareWithMap(t: ExecutionContext, ready: number): void {
+  const [{ tables, open }, random, model] = [setUp(ready), new Prng(1), new Map<string, number>()];
   let [index, mismatches] = [open(), 0];
   for (let round = 0; round < 30; round += 1) {
     // Long names overflow the cache.
@@ -65,10 +67,21 @@ test('the index matches a map while queues enter and leave its cache, and after 
         if (value === null) model.delete(`${queueId} ${name}`);
         else model.set(`${queueId} ${name}`, value);
       }
+      const names = [...model.keys()].filter((it) => it >= '1 3' && it < '2').sort();
+      t.deepEqual(
+        index.list(1, '3', 50),
+        names.slice(0, 50).map((it) => it.slice(2)),
+      );
       index.flush();
     });
     if (round % 7 === 0) index = open();
     t.is([...tables.open('t').keys(null, null)].length, model.size);
   }
   t.is(mismatches, 0);
-});
+}
+
+// A queue of 100 jobs enters the cache after it has had changes, and one of a million never does.
+for (const ready of [0, 100, 1_000_000]) {
+  test(`the index of queues with ${ready} jobs matches a map, also after a restart`, (t) =>
+    compareWithMap(t, ready));
+}

@@ -170,7 +170,7 @@ export class Dispatcher {
       pending.sessionFields?.follows &&
       !pending.isChained
     ) {
-      if (pending.sentOn === connection) this.lifecycle.onSkippedForGood(pending);
+      if (pending.sentOn === connection) this.lifecycle.onSkippedPermanently(pending);
     } else if (reply.ok) {
       if (pending.quorum !== null && 'term' in reply)
         this.#confirmQuorumRead(pending, reply).catch(this.#platform.onError);

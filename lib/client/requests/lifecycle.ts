@@ -224,7 +224,7 @@ export class RequestLifecycle {
   }
 
   /** The write has followed one that did not succeed. Its session repeats that reply, so it needs a new number. */
-  onSkippedForGood(pending: ClientRequest): void {
+  onSkippedPermanently(pending: ClientRequest): void {
     pending.mayHaveExecuted = false;
     this.#enter(pending, HELD);
     if (!this.session.renumber(pending))

@@ -18,7 +18,7 @@ export const VERSION_10: QueueRules = {
   /** The caller's requests remove the jobs page by page, and turns pass to those that are left. */
   purgeOthers: (database, queue, after) => purgePage(database, queue, null, after),
 
-  /** A running job is gone at once, and its worker is not told. */
+  /** A running job is gone at once, and its worker is not notified. */
   removeRunning(database, queue, claim, ids) {
     const jobs = database.queues.detachJobs(queue, claim, ids);
     discard(database, queue, jobs);

@@ -64,7 +64,7 @@ export const RETIMING = {
     return retimedUntil - WALL_MARGIN_MS <= Number(queues.wallClock.estimate(now));
   },
 
-  /** It goes by the wall clock, so the jobs that are overdue join their groups in that order. */
+  /** It follows the wall clock, so the jobs that are overdue join their groups in that order. */
   retimeOlderJobs(database) {
     const { wallClock, catalog } = database.queues;
     if (!wallClock.isRetiming) return;

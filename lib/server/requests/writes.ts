@@ -16,7 +16,7 @@ import type { RequestContext } from './responder.ts';
  *
  * The writes of one call become consecutive entries, or are all rejected.
  *
- * @param isAhead Whether they overtake admitted writes, which the space guard must go on counting.
+ * @param isAhead Whether they overtake admitted writes, which the space guard must continue to count.
  */
 export function propose(
   context: RequestContext,

@@ -72,7 +72,7 @@ export class DowntimeGate {
     if (isUsed && clocks.findOffsets() === null) this.whenOpen(() => {});
   }
 
-  /** Resumes the held requests in their order, if they may go on. */
+  /** Resumes the held requests in their order, if they may continue. */
   #release(): void {
     if (!this.isHolding) return;
     if (this.#isOpen(() => false)) for (const resume of this.#held.splice(0)) resume();

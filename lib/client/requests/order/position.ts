@@ -34,7 +34,7 @@ export class OrderPosition<Request> {
   waiters: Set<OrderPosition<Request>> | null = null;
   /** The value of `line.repliedAtMs` when a held request last moved on. */
   releasedAfterMs = Number.NEGATIVE_INFINITY;
-  /** Resolves when the position ends. It exists only if somebody waits for that. */
+  /** Resolves when the position ends. It exists only if a caller waits for that. */
   ended: { readonly promise: Promise<void>; resolve(): void } | null = null;
   readonly #index: KeyIndex<OrderPosition<Request>>;
 

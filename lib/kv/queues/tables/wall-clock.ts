@@ -20,7 +20,7 @@ export type WallDeadline = {
 
 /**
  * Converts between cluster time and the wall clock, and stores the deadlines of `keepDead` and
- * `keepCompleted`, which go by recorded times. Only jobs from before cluster version 11 have one too.
+ * `keepCompleted`, which use recorded times. Only jobs from before cluster version 11 have one too.
  *
  *     wallDeadline    u48 epoch ms    u48 0 or 2^48-1    u48 queue ID      ─►  u48 queue ID
  *     wallDeadline    u48 epoch ms    u48 ID of the last job of the run    ─►  u48 queue ID

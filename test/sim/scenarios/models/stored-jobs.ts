@@ -27,9 +27,9 @@ const LAYOUT = ['extras', 'count', 'bytes', 'slot', 'rowJobs', 'hasKey', 'queueI
 /** The fields whose effect is compared instead: the order of trimming, and the tick that the leader plans. */
 const INDIRECT = ['deathNumber', 'query'];
 const UNCOMPARED = new Set([...SHOWN, ...LAYOUT, ...INDIRECT]);
-/** A retry of a dead letter sets these anew. */
+/** A retry of a dead letter resets these. */
 const UNUSED_WHEN_DEAD = { readyAt: 0, strikes: 0, suspectsSeen: 0 };
-/** The first crash sets these anew. */
+/** The first crash resets these. */
 const UNUSED_BEFORE_CRASH = { strikes: 0, suspectsSeen: 0 };
 
 /** Returns every other field that the database stores for a job, including any that is added to it. */

@@ -157,7 +157,7 @@ async function followWrongLeader(seed: number): Promise<void> {
   cluster.checkHistory();
 }
 
-/** Two clocks that disagree cannot tell how long the outage was. The third must not shorten the new TTLs. */
+/** Two clocks that disagree do not show how long the outage was. The third must not shorten the new TTLs. */
 async function restartWithoutMajority(seed: number): Promise<void> {
   for (const errorMs of [DAY_MS, -DAY_MS, -OUTAGE_MS]) {
     const run = await TimeRun.start(3, seed);

@@ -38,8 +38,7 @@ const LOAD_ROWS_MAX = 1024;
  *
  * Most names of a busy queue come and go within milliseconds, and their rows would cost more than the
  * rest of the jobs. While such a queue has few jobs, all its names are therefore kept in memory, and
- * written only when the database is. Of another queue, only the changes wait in memory until then.
- * That affects no result, so the caller keeps the checksum.
+ * written only when the database is. Of other queues, only the changes are. That affects no result, so the caller keeps the checksum.
  */
 export class NameIndex<Value> {
   readonly #table: Table;
@@ -106,8 +105,8 @@ export class NameIndex<Value> {
       const name = key.toString('utf8', fieldOffset(1));
       if (!changes.has(name) && names.push(name) >= limit) break;
     }
-    for (const [name, value] of changes) if (value !== null) names.push(name);
-    return sortNames(names, from).slice(0, limit);
+    const changed = [...changes.keys()].filter((name) => changes.get(name) !== null);
+    return sortNames([...names, ...changed], from, names[limit - 1]).slice(0, limit);
   }
 
   /** Writes the changes, and forgets the queues that have not been used. It requires a transaction. */
@@ -183,11 +182,12 @@ export class NameIndex<Value> {
   }
 }
 
-/** Returns the names from `from` on, in the order of their rows. That of strings differs beyond U+FFFF. */
-export function sortNames(names: Iterable<string>, from = ''): readonly string[] {
-  const first = Buffer.from(from);
-  const all = Array.from(names, (name) => Buffer.from(name)).sort(Buffer.compare);
-  return all.filter((it) => first.compare(it) <= 0).map(String);
+/** Returns the names from `from` to `last`, in the order of their rows. That of strings differs beyond U+FFFF. */
+export function sortNames(names: Iterable<string>, from = '', last?: string): readonly string[] {
+  const [low, high] = [Buffer.from(from), Buffer.from(last ?? [0xff])];
+  const all = Array.from(names, (name) => Buffer.from(name));
+  const within = all.filter((it) => low.compare(it) <= 0 && high.compare(it) >= 0);
+  return within.sort(Buffer.compare).map(String);
 }
 
 function measureName(name: string): number {

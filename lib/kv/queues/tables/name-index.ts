@@ -25,7 +25,7 @@ type CachedNames<Value> = {
 
 /** The limit on the cached names of all queues. It also bounds the work of a flush. */
 const CACHE_SIZE_MAX = 512 << 10;
-/** A read fills at most this much of the cache. That leaves room for the changes, so it never has to write. */
+/** The limit on what a read may load, and on the changes of uncached queues. Both fit, so a read never has to write. */
 const HALF_SIZE = CACHE_SIZE_MAX / 2;
 const NAME_OVERHEAD = 64;
 /** The most rows that are read at once to fill the cache. */
@@ -36,9 +36,9 @@ const LOAD_ROWS_MAX = 1024;
  *
  *     KIND    u48 queue ID    name    ─►  the value
  *
- * Most names of a busy queue come and go within milliseconds, and their rows would cost more than the
- * rest of the jobs. While such a queue has few jobs, all its names are therefore kept in memory, and
- * written only when the database is. Of other queues, only the changes are. That affects no result, so the caller keeps the checksum.
+ * Most names of a busy queue come and go within milliseconds, and their rows would cost more than the rest of the
+ * jobs. Changes therefore stay in memory until the database is written, and so do all names of a queue with few jobs.
+ * That affects no result, so the caller keeps the checksum.
  */
 export class NameIndex<Value> {
   readonly #table: Table;

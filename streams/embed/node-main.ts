@@ -1,18 +1,19 @@
 /** The entry point of the child process in which `startNode` runs its node. */
 import '../../lib/util/require-node.ts';
 import { ApplicationLink } from '../../lib/server/embed/application-link.ts';
-import type { ToNode } from '../../lib/server/embed/node-process.ts';
 import { tuneProcess } from '../../lib/server/startup/tune-process.ts';
 import { cacheCompiledCode } from '../../lib/util/compile-cache.ts';
 import type { RunningNode } from '../startup/run-node.ts';
 
 const application = new ApplicationLink();
 
-async function run({ options, lock }: ToNode & { kind: 'start' }): Promise<void> {
+async function run(): Promise<void> {
   cacheCompiledCode();
   tuneProcess();
   // These imports come after those calls, and their failures must reach the application.
   const { runEmbedded } = await import('./run-embedded.ts');
+  void application.loadRequested.then(() => application.send({ kind: 'loaded' }));
+  const { options, lock } = await application.startRequested;
   const starting = new AbortController();
   const { signal } = starting;
   void application.stopRequested.then(() => starting.abort());
@@ -36,7 +37,7 @@ async function run({ options, lock }: ToNode & { kind: 'start' }): Promise<void>
   await control.closed;
 }
 
-application.startRequested.then(run).then(
+run().then(
   () => application.exit(null),
   (error: unknown) => application.exit({ error }),
 );

@@ -8,7 +8,7 @@ import { checkDefinition, type Machine } from '../../lib/machine/definition.ts';
 import { checkAccess } from '../../lib/server/access/check-access.ts';
 import { warnAboutBlocks } from '../../lib/server/embed/block-detector.ts';
 import type { EmbeddedNode } from '../../lib/server/embed/embedded-node.ts';
-import { startNodeProcess } from '../../lib/server/embed/node-process.ts';
+import { forkNode, startNodeProcess } from '../../lib/server/embed/node-process.ts';
 import { type ReplicateOptions, resolveOptions } from '../../lib/server/embed/options.ts';
 import { reportEnd } from '../../lib/server/embed/report-end.ts';
 import { startEmbedded } from '../../lib/server/embed/start.ts';
@@ -39,8 +39,10 @@ import type { OpenStateMachine, RunningNode } from './run-node.ts';
 export async function startNode(options: ReplicateOptions): Promise<EmbeddedNode> {
   const resolved = await resolveOptions(null, options);
   const entryPoint = new URL('../embed/node-main.js', import.meta.url);
-  const node = await startEmbedded(resolved, (lock, current) =>
-    startNodeProcess(entryPoint, current, lock),
+  const node = await startEmbedded(
+    resolved,
+    (lock, current, standby) => startNodeProcess(entryPoint, current, lock, standby),
+    { fork: (lock, current) => forkNode(entryPoint, lock, current) },
   );
   return reportEnd(node, resolved.logger);
 }

@@ -16,6 +16,7 @@ import {
   listNearestNodes,
 } from './node-choice.ts';
 import { failsCheck, isReady } from './readiness.ts';
+import { Takeover } from './takeover.ts';
 
 /** How long other nodes are preferred after a node reports that it cannot serve requests. */
 const COOLDOWN_MS = 500;
@@ -29,6 +30,8 @@ export class NodePool implements ClusterFacts {
   cluster: ClusterIdentity;
   readonly connections: ConnectionSet;
   readonly diagnosis: Diagnosis;
+  /** Null unless this is the client of a shared node. */
+  readonly takeover: Takeover | null;
   leaderId: number | null = null;
   /** The highest term that a node of this cluster has reported. */
   term = 0;
@@ -52,6 +55,7 @@ export class NodePool implements ClusterFacts {
     this.#platform = platform;
     this.#settings = settings;
     this.#auth = auth;
+    this.takeover = settings.onServed ? new Takeover() : null;
     this.#directory = settings.data === null ? null : new NodeDirectory(settings.data);
     this.diagnosis = new Diagnosis(platform.clock, this, this.#directory);
     this.connections = new ConnectionSet(settings, {
@@ -207,6 +211,7 @@ export class NodePool implements ClusterFacts {
     else connection.unreadySinceMs ??= this.#platform.clock.now();
     connection.isRestarting =
       failsCheck(status, 'stop') || (connection.isRestarting && !connection.isReady);
+    if (!failsCheck(status, 'stop')) this.takeover?.end(this.#platform.clock.now());
     connection.startedAtMs = this.#platform.clock.now() - uptime;
     this.connections.applyMembership(connection);
     this.clusterVersion = Math.max(this.clusterVersion, clusterVersion);

@@ -1,4 +1,5 @@
 /** Keeps the wait of a request within its deadline, and decides whether it gets more time after that. */
+import type { Takeover } from '../connections/takeover.ts';
 import { TRANSFER_MS_MAX } from '../time/clock.ts';
 import { rewriteFrame } from './frames.ts';
 import { type ClientRequest, findLoggedRead } from './pending-request.ts';
@@ -10,7 +11,7 @@ const WAIT_SLACK_MS = 100;
 
 export type Extension = {
   /**
-   * - `progress`: earlier requests or a transfer are still moving, so this one is only slow.
+   * - `progress`: earlier requests, a transfer or a takeover are still moving, so this one is only slow.
    * - `outcome`: the caller must learn the outcome, so the write is resent.
    * - `grace`: the last extension, for the reply to the attempt in flight.
    */
@@ -36,11 +37,13 @@ export function findExtension(
   pending: ClientRequest,
   nowMs: number,
   silenceMs: number,
+  takeover: Takeover | null = null,
 ): Extension | null {
   const { spec, isOverdue } = pending;
   // A get that was sent keeps its grace period when a logged read replaces its attempt.
   const { state } = (pending.attempts > 0 && findLoggedRead(pending)) || pending;
-  const repliedAtMs = findProgress(pending) ?? Number.NEGATIVE_INFINITY;
+  const takeoverAtMs = spec.hasExplicitTimeout ? undefined : takeover?.progressAt(nowMs);
+  const repliedAtMs = Math.max(findProgress(pending) ?? -Infinity, takeoverAtMs ?? -Infinity);
   const leftMs = repliedAtMs + spec.timeoutMs - nowMs;
   if (leftMs > 0) return { reason: 'progress', ms: leftMs };
   if (outlastsDeadline(pending)) return { reason: 'outcome', ms: spec.timeoutMs };

@@ -83,6 +83,7 @@ export class RequestLifecycle {
   readonly queue: SendQueue;
   readonly #platform: Platform;
   readonly #silenceMs: number;
+  readonly #takeover: NodePool['takeover'];
   readonly #context: LifecycleContext;
   /** The requests that are backing off because no node could serve them. */
   readonly #waitingForLeader = new Set<ClientRequest>();
@@ -98,6 +99,7 @@ export class RequestLifecycle {
     const { clock, onError } = platform;
     this.#platform = platform;
     this.#silenceMs = settings.silenceMs;
+    this.#takeover = nodes.takeover;
     this.#context = context;
     this.table = new PendingRequests(clock, (pending) => this.#onDeadline(pending));
     this.order = new CallOrder({
@@ -281,7 +283,12 @@ export class RequestLifecycle {
 
   #onDeadline(pending: ClientRequest): void {
     const { explainTimeout } = this.#context;
-    const extension = findExtension(pending, this.#platform.clock.now(), this.#silenceMs);
+    const extension = findExtension(
+      pending,
+      this.#platform.clock.now(),
+      this.#silenceMs,
+      this.#takeover,
+    );
     if (extension === null) return this.fail(pending, explainTimeout(pending));
     this.table.setDeadline(pending, extension.ms);
     if (extension.reason === 'grace') pending.isOverdue = true;

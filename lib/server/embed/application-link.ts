@@ -5,6 +5,7 @@ import type { FromNode, ToNode } from './node-process.ts';
 
 /** Connects the child process of a node to its application, and ends that process with it. */
 export class ApplicationLink {
+  readonly loadRequested = receive('load');
   readonly startRequested = receive('start');
   readonly stopRequested = receive('stop');
   /** Passes events to the application's logger. While it is blocked for long, they are counted. */

@@ -1,6 +1,7 @@
-import { closeSync } from 'node:fs';
+import { closeSync, futimesSync } from 'node:fs';
 import { tryLock } from '../../storage/data-dir/lock.ts';
 import { openForOwner } from '../../storage/data-dir/owner.ts';
+import { attempt } from '../../util/attempt.ts';
 
 /**
  * A flag that a caller of a shared node can hold. It is a file lock, so it ends with
@@ -35,11 +36,17 @@ export class FileFlag {
     return isFree;
   }
 
-  isHeldByOther(): boolean {
+  /** Callers that pass `isShared` do not take each other's checks for a holder. */
+  isHeldByOther({ isShared = false } = {}): boolean {
     if (this.#fd !== null) return false;
-    const isFree = this.tryHold();
+    const isFree = this.tryHold({ isShared });
     this.release();
     return !isFree;
+  }
+
+  /** Notifies those that watch the file of a held flag. */
+  touch(): void {
+    attempt(() => this.#fd !== null && futimesSync(this.#fd, new Date(), new Date()));
   }
 
   release(): void {

@@ -1,3 +1,4 @@
+import type { ChildProcess } from 'node:child_process';
 import type { EmbeddedOptions } from './options.ts';
 
 /** The controls of a running node, which are the same wherever it runs. */
@@ -27,5 +28,14 @@ export type OwnNode = NodeControl & {
 /**
  * Starts the node, and resolves once it is running. It releases `lock`, which holds the node's
  * directory, when the node stops or fails to start.
+ *
+ * @param standby a process that `ForkNode` has started with the same `lock`.
  */
-export type RunNode = (lock: number, options: EmbeddedOptions) => Promise<OwnNode>;
+export type RunNode = (
+  lock: number,
+  options: EmbeddedOptions,
+  standby?: ChildProcess,
+) => Promise<OwnNode>;
+
+/** Starts the process of a node, which inherits `lock` and waits for its options. */
+export type ForkNode = (lock: number, options: EmbeddedOptions) => ChildProcess;

@@ -17,10 +17,12 @@ export type ToNode =
       /** The inherited descriptor that holds the lock of the data directory. */
       readonly lock: number;
     }
+  | { readonly kind: 'load' }
   | { readonly kind: 'stop'; readonly isRemoved: boolean };
 
 /** A message from the process of a node. `closed` is the last one. */
 export type FromNode =
+  | { readonly kind: 'loaded' }
   | { readonly kind: 'started'; readonly clientEndpoint: string; readonly secret: string }
   | { readonly kind: 'membership'; readonly isMember: boolean }
   | {
@@ -51,12 +53,14 @@ const DEFAULT_ENV = { MALLOC_ARENA_MAX: '1' };
  *
  * @param entryPoint the module that the process runs.
  * @param lock the lock of the data directory, which passes to the process.
+ * @param standby a process to use, which has inherited `lock` already.
  * @throws the errors of `runMember`, and the reason of `signal` if it aborts.
  */
 export async function startNodeProcess(
   entryPoint: URL,
   options: EmbeddedOptions,
   lock: number,
+  standby?: ChildProcess,
 ): Promise<OwnNode> {
   const { signal } = options;
   let node: NodeProcess | undefined;
@@ -64,7 +68,7 @@ export async function startNodeProcess(
   try {
     do {
       signal?.throwIfAborted();
-      node = new NodeProcess(forkNode(entryPoint, lock, options), options);
+      node = new NodeProcess((!node && standby) || forkNode(entryPoint, lock, options), options);
     } while (await node.wasSignaledEarly);
   } catch (error) {
     releaseLock(lock);
@@ -78,7 +82,7 @@ export async function startNodeProcess(
 }
 
 /** The process inherits none of the application's flags, such as loaders, agents or a debugger port. */
-function forkNode(
+export function forkNode(
   entryPoint: URL,
   lock: number,
   { config, shared, owner }: EmbeddedOptions,
@@ -158,7 +162,7 @@ class NodeProcess implements OwnNode {
       onStarted();
     } else if (message.kind === 'membership') {
       this.#isMember = message.isMember;
-    } else {
+    } else if (message.kind === 'closed') {
       this.#result = { error: message.error && deserializeError(message.error) };
     }
   }

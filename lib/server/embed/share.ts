@@ -16,18 +16,21 @@ import { readStoredNode } from '../../storage/data-dir/nodes.ts';
 import { findOtherOwner } from '../../storage/data-dir/owner.ts';
 import { clearTimeout, setTimeout } from '../../util/real-timers.ts';
 import { FileFlag } from './file-flag.ts';
-import type { NodeControl, OwnNode, RunNode } from './node-control.ts';
+import type { ForkNode, NodeControl, OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
 import { announceCredentials, readOptions } from './options-file.ts';
 import { connectToDirectory, type NodeConnection, type OwnClient } from './own-client.ts';
 import { type ResolvedOptions, SharedOptions } from './shared-options.ts';
 import { checkSharedSecret, isOpenDespite, lacksCallersSecret } from './shared-secret.ts';
+import { Succession } from './succession.ts';
 import { watchHolder } from './watch-holder.ts';
 
 const HANDOVER_POLL_MS = 250;
 /** A caller that has not done its part of a handover after this many polls is blocked or paused. */
 const HANDOVER_POLLS_MAX = 50;
 const LOCK_POLL_MS = 100;
+/** Every call of the application waits while the directory is free and a standby is ready. */
+const STANDBY_LOCK_POLL_MS = 5;
 /** The end of the holder normally closes the connection, so these polls are only a safeguard. */
 const IDLE_LOCK_POLL_MS = 1000;
 
@@ -38,10 +41,11 @@ export async function shareNode(
   path: string,
   options: EmbeddedOptions,
   run: RunNode,
+  fork: ForkNode,
 ): Promise<NodeConnection> {
   const { signal } = options;
   checkSharedSecret(path, options);
-  const node = new SharedNode(path, options, run);
+  const node = new SharedNode(path, options, run, fork);
   const { connecting } = node;
   const stop = (): Promise<void> => node.stop({ isRemoved: false });
   using _listener = signal && addAbortListener(signal, stop);
@@ -73,6 +77,7 @@ class SharedNode implements NodeControl {
   readonly #offer: FileFlag;
   /** Held by every caller that gave keys. */
   readonly #keysRequired: FileFlag;
+  readonly #succession: Succession;
   #hasReachedNode = false;
   #hasSeenHolder = false;
   /** True from a takeover that failed with this caller's options until the next start. */
@@ -85,7 +90,7 @@ class SharedNode implements NodeControl {
   /** The node, while this caller runs it. */
   #own: OwnNode | null = null;
 
-  constructor(path: string, options: EmbeddedOptions, run: RunNode) {
+  constructor(path: string, options: EmbeddedOptions, run: RunNode, fork: ForkNode) {
     this.connecting = connectToDirectory(path, options, (isServed) => this.#poll.update(isServed));
     this.#path = path;
     this.#options = options;
@@ -93,6 +98,8 @@ class SharedNode implements NodeControl {
     this.#shared = new SharedOptions(path, options, () => this.#keysRequired.isHeldByOther());
     this.#claim = new FileFlag(path, HANDOVER_FILE);
     this.#offer = new FileFlag(path, OPTIONS_FILE);
+    const forkHere = (lock: number) => fork(lock, { ...options, owner: findOtherOwner(path) });
+    this.#succession = new Succession(path, this.#claim, forkHere, () => this.#poll.wake());
     this.closed = this.#use(run).catch((error: unknown) => {
       if (error !== this.#stopping.signal.reason) throw error;
     });
@@ -110,6 +117,7 @@ class SharedNode implements NodeControl {
   async stop(options: { readonly isRemoved: boolean }): Promise<void> {
     this.#stopping.abort();
     this.#poll.wake();
+    if (this.#own && !options.isRemoved) await this.#succession.announceLeaving();
     await this.#own?.stop(options);
     await this.closed.catch(() => {}); // The caller awaits `closed` for the error.
   }
@@ -121,22 +129,32 @@ class SharedNode implements NodeControl {
       for (;;) {
         const lock = this.#tryLock() ?? (await this.#waitForLock());
         // The removal of a node ends its use normally, in whichever process it ran.
-        if (this.#hasReachedNode && !this.isMember()) return releaseLock(lock);
+        if (this.#hasReachedNode && !this.isMember()) return await this.#release(lock);
         const started = await this.#start(run, lock).catch((error) => this.#fallBack(error));
         if (started === null) continue;
         const { own } = started;
         const mustRestart = !signal.aborted && (await this.#waitForChange(started));
+        if (mustRestart && this.#claim.isHeldByOther()) await this.#succession.announceLeaving();
         if (mustRestart) this.#own = null;
         await own.stop({ isRemoved: false });
         await own.closed;
         if (!mustRestart || signal.aborted) return;
         this.#offer.release();
+        this.#succession.release();
       }
     } finally {
       this.#claim.release();
       this.#offer.release();
       this.#keysRequired.release();
+      this.#succession.release();
+      await this.#succession.discardStandby();
     }
+  }
+
+  /** Gives up a lock with which no node has been started. */
+  async #release(lock: number): Promise<void> {
+    await this.#succession.takeStandby()?.end();
+    releaseLock(lock);
   }
 
   /** Every poll calls this, because another caller's check of the flag blocks it for a moment. */
@@ -168,8 +186,8 @@ class SharedNode implements NodeControl {
     }
     if (!this.#claim.tryHold() && ++this.#deferredPolls < HANDOVER_POLLS_MAX) return null;
     this.#deferredPolls = 0;
-    const lock = tryAcquireLock(this.#path);
-    if (lock === null) this.#claim.release();
+    const lock = tryAcquireLock(this.#path, this.#succession.standby?.lock);
+    if (lock === null && this.#succession.standby === null) this.#claim.release();
     return lock;
   }
 
@@ -184,12 +202,15 @@ class SharedNode implements NodeControl {
         : this.#resolve();
       options = { ...resolved, owner: findOtherOwner(path), signal: this.#stopping.signal };
       checkSharedSecret(path, this.#options);
+      if (this.#succession.standby?.state === 'failed') await this.#succession.takeStandby()?.end();
+      options.signal?.throwIfAborted();
       restoreEndpoints = announceCredentials(path, options);
     } catch (error) {
-      releaseLock(lock);
+      await this.#release(lock);
       throw error;
     }
-    const own = await run(lock, options).catch((error: unknown) => {
+    const standby = this.#succession.takeStandby()?.child;
+    const own = await run(lock, options, standby).catch((error: unknown) => {
       restoreEndpoints();
       if (error instanceof Error && !options.signal?.aborted)
         error.message += this.#describeStart(options);
@@ -250,12 +271,17 @@ class SharedNode implements NodeControl {
     watchHolder(this.#path, this.#options, { client, signal, resolve, onReached }).catch(
       (error: unknown) => watching.abort(error),
     );
+    const watcher = this.#succession.watchHolder();
     try {
       for (;;) {
         this.#stopping.signal.throwIfAborted();
         signal.throwIfAborted();
         const lock = this.#tryLock();
         if (lock !== null) return lock;
+        if (this.#hasReachedNode && (await this.#succession.prepare())) {
+          await this.#poll.waitFor(this.#succession.isReady ? STANDBY_LOCK_POLL_MS : LOCK_POLL_MS);
+          continue;
+        }
         const isSettled = this.#hasReachedNode && (await this.#requestChanges());
         if (isSettled) {
           this.#claim.release();
@@ -266,6 +292,8 @@ class SharedNode implements NodeControl {
       }
     } finally {
       watching.abort();
+      watcher?.close();
+      this.#succession.release();
     }
   }
 
@@ -328,9 +356,12 @@ export class LockPoll {
   }
 
   /** @param isSettled whether the caller has reached the node, and is not asking for a handover. */
-  async wait(isSettled: boolean): Promise<void> {
+  wait(isSettled: boolean): Promise<void> {
+    return this.waitFor(isSettled && this.#isServed ? IDLE_LOCK_POLL_MS : LOCK_POLL_MS);
+  }
+
+  async waitFor(ms: number): Promise<void> {
     if (!this.#isDue) {
-      const ms = isSettled && this.#isServed ? IDLE_LOCK_POLL_MS : LOCK_POLL_MS;
       await new Promise<void>((resolve) => {
         const timer = setTimeout(resolve, ms);
         this.#endWait = (): void => {

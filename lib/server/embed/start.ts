@@ -11,7 +11,7 @@ import { prepareDirectory } from '../../storage/data-dir/prepare.ts';
 import { checkAccess } from '../access/check-access.ts';
 import { checkNotBesideData } from '../startup/beside-data.ts';
 import { type EmbeddedNode, embedNode, type Hooks } from './embedded-node.ts';
-import type { OwnNode, RunNode } from './node-control.ts';
+import type { ForkNode, OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
 import { recordOptions } from './options-file.ts';
 import { connectWhenRunning, type NodeConnection } from './own-client.ts';
@@ -29,11 +29,12 @@ const LOCK_POLL_MS = 20;
  * options and decided which node this is. The two differ only in `run` and `hooks`.
  *
  * @param run starts the node in a child process, or on this thread.
+ * @param hooks has `fork` if the node runs in a child process. Only such a node can be shared.
  */
 export async function startEmbedded(
   options: EmbeddedOptions,
   run: RunNode,
-  hooks: Hooks = {},
+  { fork, ...hooks }: Hooks & { readonly fork?: ForkNode } = {},
 ): Promise<EmbeddedNode> {
   const path = resolve(options.config.data, `${options.id}`);
   options.signal?.throwIfAborted();
@@ -42,18 +43,19 @@ export async function startEmbedded(
   await checkNotBesideData(options);
   if (!existsSync(path)) await prepareDirectory(path);
   // 2. Take the lock, which decides who runs the node. 3. Run it. 4. Connect a client to it.
-  const connection = options.shared
-    ? await share(options, run)
-    : await connectWhenRunning(runAlone(path, options, run), options);
+  const connection =
+    options.shared && fork
+      ? await share(options, run, fork)
+      : await connectWhenRunning(runAlone(path, options, run), options);
   // 5. Tie the two together, and let `ready` wait until the node has caught up.
   return embedNode(options, connection, hooks);
 }
 
-function share(options: EmbeddedOptions, run: RunNode): Promise<NodeConnection> {
+function share(options: EmbeddedOptions, run: RunNode, fork: ForkNode): Promise<NodeConnection> {
   // A deployment may point a link such as `current` elsewhere before this caller takes over.
   const config = { ...options.config, data: realpathSync(options.config.data) };
   const path = join(config.data, `${options.id}`);
-  return shareNode(path, { ...options, config }, run);
+  return shareNode(path, { ...options, config }, run, fork);
 }
 
 async function runAlone(path: string, options: EmbeddedOptions, run: RunNode): Promise<OwnNode> {

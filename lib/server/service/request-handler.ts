@@ -153,6 +153,10 @@ export class RequestHandler {
     return this.#context.pending.size === 0 && !this.#admin.isTransferring;
   }
 
+  get isSoleMember(): boolean {
+    return this.#status?.configuration.members.length === 1;
+  }
+
   get hasWaitingRequests(): boolean {
     return this.#context.pending.size > 0 || this.#parked.hasWaiting;
   }

@@ -10,7 +10,8 @@ const DEADLINE_CHECK_INTERVAL_MS = 50;
 const DRAIN_TIMEOUT_MS = 2000;
 /**
  * After draining, the node waits up to this long for its clients to leave. A request that is in
- * transit when the socket closes has an unknown outcome.
+ * transit when the socket closes has an unknown outcome. The clients of a sole member have
+ * nowhere to go, so it does not wait.
  */
 const QUIET_TIMEOUT_MS = 250;
 
@@ -74,7 +75,8 @@ export class RequestService {
     this.flush();
     if (this.#shutdownAt <= now && this.#handler.isIdle) {
       this.#drainedAt = Math.min(this.#drainedAt, now);
-      this.hasDrained = this.#isQuiet || now >= this.#drainedAt + QUIET_TIMEOUT_MS;
+      this.hasDrained =
+        this.#isQuiet || this.#handler.isSoleMember || now >= this.#drainedAt + QUIET_TIMEOUT_MS;
       if (this.hasDrained) return this.#onDrained();
     }
     this.#isQuiet = true;

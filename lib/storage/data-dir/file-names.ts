@@ -9,6 +9,10 @@ export const OPTIONS_FILE = 'options';
 export const HANDOVER_FILE = 'handover';
 /** An empty file, on which every caller that gave keys to a shared node holds a shared lock. */
 export const KEYS_REQUIRED_FILE = 'keys-required';
+/** An empty file, which the holder of a shared node locks when it is about to stop. */
+export const LEAVING_FILE = 'leaving';
+/** An empty file, on which the callers that such a holder waits for hold a shared lock. */
+export const WAITING_FILE = 'waiting';
 /** The key that an embedded node without `members` generates. */
 export const OWN_KEY_FILE = 'cluster.key_secret';
 /** The other members on the node's file system, as JSON. */

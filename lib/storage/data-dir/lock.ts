@@ -103,11 +103,15 @@ export function leaveLockToChild(fd: number, exited: Promise<unknown>): void {
   exited.then(forget, forget);
 }
 
-/** Returns the file descriptor that holds the lock, or null if the directory is locked already. */
-export function tryAcquireLock(root: string): number | null {
+/**
+ * Returns the file descriptor that holds the lock, or null if the directory is locked already.
+ *
+ * @param opened a descriptor of the lock file to use. It stays open in any case.
+ */
+export function tryAcquireLock(root: string, opened?: number): number | null {
   const path = join(root, LOCK_FILE);
   try {
-    const fd = existsSync(path) ? openSync(path, 'r+') : openForOwner(root, LOCK_FILE);
+    const fd = opened ?? (existsSync(path) ? openSync(path, 'r+') : openForOwner(root, LOCK_FILE));
     let isAcquired = false;
     try {
       if (!tryLock(fd, true)) return null;
@@ -116,7 +120,7 @@ export function tryAcquireLock(root: string): number | null {
       isAcquired = true;
       return fd;
     } finally {
-      if (!isAcquired) closeSync(fd);
+      if (!isAcquired && fd !== opened) closeSync(fd);
     }
   } catch (error) {
     throw storageError('lock', path, error);

@@ -20,9 +20,11 @@ import {
   HANDOVER_FILE,
   isNodeId,
   KEYS_REQUIRED_FILE,
+  LEAVING_FILE,
   NEIGHBORS_FILE,
   OPTIONS_FILE,
   OWN_KEY_FILE,
+  WAITING_FILE,
 } from '../../storage/data-dir/file-names.ts';
 import {
   IDENTITY_FILE,
@@ -55,6 +57,8 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     OPTIONS_FILE,
     HANDOVER_FILE,
     KEYS_REQUIRED_FILE,
+    LEAVING_FILE,
+    WAITING_FILE,
     NEIGHBORS_FILE,
     DIVERGED_MARKER,
     OWN_KEY_FILE,

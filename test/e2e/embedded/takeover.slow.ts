@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FileFlag } from '../../../lib/server/embed/file-flag.ts';
 import { recordOptions } from '../../../lib/server/embed/options-file.ts';
+import { lockHolder } from '../../../lib/storage/data-dir/lock.ts';
 import { findRunningNodes } from '../../../lib/storage/data-dir/nodes.ts';
 import { startNode } from '../../../streams/index.ts';
 import { startProcess } from '../../integration/cli/process.ts';
@@ -16,7 +17,7 @@ import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
 import { readBlocks } from '../package/manual-checks.ts';
-import { listChildren, runApplication } from './application.ts';
+import { isRunning, listChildren, runApplication } from './application.ts';
 import { createKeys, MAIN, planService, SMALL_VALUES } from './shared-service.ts';
 
 const test = testIf(process.platform === 'linux', 'Linux', { isSerial: true });
@@ -181,6 +182,56 @@ test('stop frees locks and jobs although the takeover is slow', async (t) => {
   const { client } = await start();
   t.not(await client.tryLock('scheduler'), null);
   t.like(await client.queue('emails').info(), { running: 0 });
+});
+
+test('the next process is started in advance, and calls wait for it however slow it is', async (t) => {
+  const { data, start } = await planService(t);
+  const [holder, other, third] = [await start(), await start(), await start()];
+  const children: ChildProcess[] = [];
+  const holders: (string | null)[] = [];
+  const onChild = (message: unknown): void => {
+    const child = (message as { process: ChildProcess }).process;
+    children.push(child);
+    holders.push(lockHolder(join(data, '1')));
+    child.once('spawn', () => child.kill('SIGSTOP'));
+  };
+  subscribe('child_process', onChild);
+  t.teardown(() => void unsubscribe('child_process', onChild));
+  t.teardown(() => void children[0]?.kill('SIGCONT'));
+  const [former] = listChildren(process.pid);
+  const stopped = holder.stop();
+  await eventually(() => children.length > 0);
+  t.deepEqual(holders, [`${process.pid}`]);
+  t.true(isRunning(former as number));
+  await stopped;
+  const calls = [other, third].flatMap(({ client }) => [
+    client.put('key', 1),
+    client.queue('emails').publish(1),
+    client.channel('news').send(1),
+  ]);
+  const results = Promise.allSettled(calls);
+  // A timeout that the caller has chosen still applies. This one outlasts the default.
+  await t.throwsAsync(other.client.put('late', 1, { timeoutMs: 6000 }));
+  children[0]?.kill('SIGCONT');
+  t.deepEqual(
+    (await results).filter(({ status }) => status === 'rejected'),
+    [],
+  );
+  t.like(await other.client.queue('emails').info(), { ready: 2 });
+  t.is(children.length, 1);
+});
+
+test('a caller that stops while its next process is loading ends that process', async (t) => {
+  const { start } = await planService(t);
+  const [holder, other] = [await start(), await start()];
+  const forked = Promise.withResolvers<ChildProcess>();
+  const onChild = (message: unknown): void =>
+    forked.resolve((message as { process: ChildProcess }).process);
+  subscribe('child_process', onChild);
+  t.teardown(() => void unsubscribe('child_process', onChild));
+  await Promise.all([holder.stop(), forked.promise.then(() => other.stop())]);
+  t.deepEqual(listChildren(process.pid), []);
+  await t.notThrowsAsync((await start()).client.put('key', 1, PATIENT));
 });
 
 test('stop warns once about a lock that it cannot free without a majority', async (t) => {

@@ -226,6 +226,8 @@ export class ChannelSender {
 
   /** Fails the messages that have waited for longer than the client's timeout. */
   #expire(outbox: Outbox, cutoffMs: number): void {
+    const takeoverAtMs = this.#coordinator.nodes.takeover?.progressAt(this.#clock.now());
+    if (takeoverAtMs !== undefined && takeoverAtMs > cutoffMs) return;
     let error: ClientErrorReply | undefined;
     for (const message of outbox.waiting) {
       if (message.createdAtMs > cutoffMs) break;

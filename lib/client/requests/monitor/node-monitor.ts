@@ -117,6 +117,7 @@ export class NodeMonitor {
   }
 
   onDown(connection: Connection): void {
+    if (connection.hasMatched) this.#nodes.takeover?.start(this.#platform.clock.now());
     if (this.#nodes.isLeader(connection)) this.#leaderSearch.start();
     this.#nodes.clearLeader(connection);
     this.poller.refreshLeader();
@@ -134,6 +135,7 @@ export class NodeMonitor {
     if (avoidsNode) this.#nodes.coolDown(connection);
     if (code === 'NO_LEADER') connection.noLeaderAtMs = this.#platform.clock.now();
     if (code === 'SHUTTING_DOWN') connection.isRestarting = true;
+    if (code === 'SHUTTING_DOWN') this.#nodes.takeover?.start(this.#platform.clock.now());
     if (expectsElection) this.#leaderSearch.start();
     if (code === 'NOT_LEADER' && leader !== undefined) this.#nodes.followRedirect(leader);
     else if (polls === 'node') this.poller.requestStatus(connection);

@@ -29,23 +29,30 @@ async function startOnSmallDisk(t: ExecutionContext, nodes: number, mebibytes: n
   return { cluster, client, disk };
 }
 
-/** Writes new keys, 16 at a time, until each writer has failed. Returns the keys and the errors. */
+/**
+ * Writes new keys, 16 at a time, until each writer has failed. Returns the keys and the errors.
+ *
+ * On a slow host, the client may resend a put, and then cannot rule out that the first attempt takes
+ * effect. Such a key is `doubtful`, and its writer must get a definite rejection within a few more puts.
+ */
 async function writeUntilRejected(client: Client, valueBytes: number) {
   const value = randomBytes(valueBytes);
   const keys: string[] = [];
+  const doubtful: string[] = [];
   const write = async (writer: number): Promise<string> => {
-    for (let i = 0; i < 1000; i += 1) {
+    for (let i = 0, doubts = 0; i < 1000; i += 1) {
       const key = `junk/${writer}/${i}`;
       const error = await client.put(key, value, TIMEOUT).then(
         () => void keys.push(key),
         ({ code, outcome }: RaftmqError) => `${code} ${outcome}`,
       );
-      if (error) return error;
+      if (error === 'NO_SPACE unknown' && ++doubts <= 3) doubtful.push(key);
+      else if (error) return error;
     }
     return 'never rejected';
   };
   const errors = await Promise.all(Array.from({ length: 16 }, (_, writer) => write(writer)));
-  return { keys, errors: [...new Set(errors)] };
+  return { keys, doubtful, errors: [...new Set(errors)] };
 }
 
 async function waitForLimit(client: Client, limit: SpaceStatus['limit']): Promise<SpaceStatus> {
@@ -77,14 +84,17 @@ smallDiskTest(
     const started = await startOnSmallDisk(t, 3, 192);
     const { cluster, client } = started;
     await retryUntilDone(() => client.request('transfer', { to: 1 }));
-    const { keys, errors } = await writeUntilRejected(cluster.singleNodeClient(2), 1_000_000);
+    const { keys, doubtful, errors } = await writeUntilRejected(
+      cluster.singleNodeClient(2),
+      1_000_000,
+    );
     t.deepEqual(errors, ['NO_SPACE rejected']);
     t.true(keys.length * 1_000_000 > (192 << 20) / 64, `only ${keys.length} keys fitted`);
     await waitForLimit(cluster.singleNodeClient(1), 'disk');
 
     const newClient = cluster.client();
     t.is((await newClient.get('stock'))?.value, 12);
-    await Promise.all(keys.map((key) => newClient.delete(key, TIMEOUT)));
+    await Promise.all([...keys, ...doubtful].map((key) => newClient.delete(key, TIMEOUT)));
     await waitForLimit(cluster.singleNodeClient(1), null);
     const { rev } = await retryUntilDone(() => client.put('stock', 13));
     for (const id of cluster.ids) {

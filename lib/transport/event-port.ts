@@ -5,7 +5,9 @@ import { HEARTBEAT_TOPIC } from '../protocol/events.ts';
 import { RESET_HOLD_MS } from '../protocol/reconnect.ts';
 import { backoffMs } from '../util/backoff.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
+import { withoutWarnings } from '../util/without-warnings.ts';
 import type { Authenticator } from './authenticator.ts';
+import { requestCollection } from './collection-trigger.ts';
 import { ListenError, listenAt } from './listen.ts';
 import type { NodeEndpoints } from './network.ts';
 import { AsyncQueue, receiveMessages } from './receive.ts';
@@ -121,6 +123,8 @@ export class EventPort {
     this.#reopening = this.#reopening
       .then(() => this.#reopen(RESET_LINGER_MS, RESET_HOLD_MS))
       .then(() => this.#stopHolding())
+      // The dropped events are garbage, which V8 would keep until another 64 MiB are allocated.
+      .then(requestCollection)
       .catch(this.#onError);
   }
 
@@ -235,13 +239,7 @@ export class EventPort {
 
 /** zeromq.js warns that the option needs a new `bind`, although libzmq applies it immediately. */
 function setNoDrop(socket: XPublisher, noDrop: boolean): void {
-  const { emitWarning } = process;
-  process.emitWarning = () => {};
-  try {
-    socket.noDrop = noDrop;
-  } finally {
-    process.emitWarning = emitWarning;
-  }
+  withoutWarnings(() => Object.assign(socket, { noDrop }));
 }
 
 /** Reads subscriptions, which have one frame. Other messages come from an XSUB and are ignored. */

@@ -15,12 +15,14 @@ import {
   createDatabaseOpener,
   importStateMachine,
 } from '../../lib/server/startup/open-state-machine.ts';
+import { cleanUpAfterGrowth } from '../../lib/server/startup/return-memory.ts';
 import {
   EXIT_FLAG,
   type ServeOptions,
   type WorkerOptions,
 } from '../../lib/server/worker/messages.ts';
 import { AuthMetrics } from '../../lib/transport/auth-metrics.ts';
+import { requestCollection } from '../../lib/transport/collection-trigger.ts';
 import type { ServiceThreadNetwork } from '../../lib/transport/network.ts';
 import { openServiceNetwork } from '../../lib/transport/open-network.ts';
 import { CleanupStack } from '../../lib/util/cleanup-stack.ts';
@@ -55,6 +57,8 @@ process.on('uncaughtException', (reason) => {
 async function serve(options: ServeOptions): Promise<void> {
   const { config, identity, dbPath } = workerOptions;
   const { endpoints, dashboardAuth, access: sharedAccess } = options;
+  // This thread has a heap of its own, which the clean-ups of the main thread do not collect.
+  void cleanUpAfterGrowth(requestCollection);
   const limits = computeLimits(config);
   const self = { id: identity.node, ...endpoints, listenHost: config.listen.host };
   const access = sharedAccess

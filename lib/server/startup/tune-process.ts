@@ -3,6 +3,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { cleanUpAfterGrowth, returnMemory } from './return-memory.ts';
 
 const TUNE_AFTER_MS = 2000;
 
@@ -26,6 +27,7 @@ function tuneCollector(): void {
   // the heap grow fourfold. V8 adds `gc` only to the contexts that are created while its flag is set.
   setFlagsFromString('--expose-gc');
   runInNewContext('gc')({ type: 'major' });
+  void cleanUpAfterGrowth(returnMemory);
 }
 
 /**

@@ -52,6 +52,7 @@ export const QUEUE_COVERAGE_POINTS = {
   acknowledgedInTxn: 'a transaction acknowledges jobs',
   jobLostInTxn: 'a transaction is rejected because its claim has lost a job',
   revokedAsUnused: 'a lease is revoked with `unused`',
+  revokedAsCrashed: 'a lease is revoked with `crashed`',
   publishedWithAttempts: 'a publish with attempts of its own succeeds',
   keyedJobKept: 'a publish finds a job with its key',
   waitingJobReplaced: 'a publish replaces a waiting job with its key',
@@ -135,7 +136,10 @@ const DETECTORS: Readonly<Record<string, Detector>> = {
   'queue.list': (_, { queues }) => [count(queues) > 1 && 'queue.list'],
   'queue.groups': (_, { groups }) => [count(groups) > 0 && 'queue.groups'],
   'queue.dead': (_, { jobs }) => [count(jobs) > 0 && 'queue.dead'],
-  'lease.revoke': ({ unused }) => [unused === true && 'revokedAsUnused'],
+  'lease.revoke': ({ unused, crashed }) => [
+    unused === true && 'revokedAsUnused',
+    crashed === true && 'revokedAsCrashed',
+  ],
   txn: ({ then = [] }, { results }) => [
     then.some(({ op, key }) => op === 'queue.publish' && key !== undefined) && 'keyedInTxn',
     (results as readonly ReplyFields[]).some(({ removed }) => Number(removed) > 0) &&

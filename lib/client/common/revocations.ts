@@ -13,6 +13,8 @@ const UNCONFIRMED_MAX = 10_000;
 export class Revocations {
   /** Runs when the closing client has released what it can, and still has its connections. */
   beforeDisconnect: (() => Promise<void>) | null = null;
+  /** Receives the leases of the client's workers, and loses each when its end is confirmed. */
+  workerLeases: { add(lease: number): void; delete(lease: number): void } | null = null;
   readonly #unconfirmed = new LRUCache<number, Send>({ max: UNCONFIRMED_MAX });
 
   get size(): number {
@@ -21,11 +23,12 @@ export class Revocations {
 
   /** @param resend sends the same revocation again, and passes it to this method. */
   track(lease: number, request: Promise<unknown>, resend: Send): void {
-    const unconfirmed = this.#unconfirmed.set(lease, resend);
-    request.then(
-      () => unconfirmed.delete(lease),
-      (reason: unknown) => hasCode(reason, 'LEASE_EXPIRED') && unconfirmed.delete(lease),
-    );
+    this.#unconfirmed.set(lease, resend);
+    const confirm = (): void => {
+      this.#unconfirmed.delete(lease);
+      this.workerLeases?.delete(lease);
+    };
+    request.then(confirm, (reason: unknown) => hasCode(reason, 'LEASE_EXPIRED') && confirm());
   }
 
   /** Forgets the unconfirmed revocations, and returns their number. */

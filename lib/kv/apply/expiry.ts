@@ -108,6 +108,6 @@ function expireLease(database: KvDatabase, id: number): number {
     return 0;
   }
   state.revokeLease(lease);
-  onLeaseEnded(database, id, 'expired');
+  onLeaseEnded(database, id, 'expired', true);
   return lease.keys;
 }

@@ -71,10 +71,10 @@ const WRITE_HANDLERS: WriteHandlers = {
   'lease.keep': withLease((lease, database) => {
     database.state.leases.renew(lease, expiryTime(readLogTime(database), lease.ttlMs));
   }),
-  'lease.revoke': withLease((lease, database, { unused, deleteKey }) => {
+  'lease.revoke': withLease((lease, database, { unused, deleteKey, crashed }) => {
     database.state.revokeLease(lease);
     if (deleteKey !== null) database.state.delete(deleteKey);
-    onLeaseEnded(database, lease.id, unused ? 'unused' : 'revoked');
+    onLeaseEnded(database, lease.id, crashed ? 'expired' : unused ? 'unused' : 'revoked');
   }),
   'lock.join': joinLock,
   ...QUEUE_WRITE_HANDLERS,

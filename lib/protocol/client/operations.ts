@@ -435,7 +435,12 @@ export const OPERATIONS = {
     renewsTtl: false,
     isRepeatable: true,
     usesReserve: true,
-    args: { lease: POSITIVE_UINT, unused: { ...FLAG, since: 5 }, deleteKey: LOCK_KEY },
+    args: {
+      lease: POSITIVE_UINT,
+      unused: { ...FLAG, since: 5 },
+      deleteKey: LOCK_KEY,
+      crashed: { ...FLAG, since: FEATURES.crashReports, notOverHttp: true, notInLibrary: true },
+    },
     isAudited: true,
     help: 'revoke a lease and delete its keys',
   },

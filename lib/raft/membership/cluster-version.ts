@@ -124,6 +124,8 @@ export const FEATURES = {
   waitingNotices: 11,
   /** Keys and jobs follow cluster time, which counts downtime (see docs/internals/time.md). */
   clusterTime: 11,
+  /** `lease.revoke` accepts `crashed` (see lib/server/embed/ended-workers.ts). */
+  crashReports: 11,
 } as const satisfies Record<string, number>;
 
 export type Feature = keyof typeof FEATURES;

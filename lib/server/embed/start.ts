@@ -11,6 +11,7 @@ import { prepareDirectory } from '../../storage/data-dir/prepare.ts';
 import { checkAccess } from '../access/check-access.ts';
 import { checkNotBesideData } from '../startup/beside-data.ts';
 import { type EmbeddedNode, embedNode, type Hooks } from './embedded-node.ts';
+import { superviseWorkers } from './ended-workers.ts';
 import type { ForkNode, OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
 import { recordOptions } from './options-file.ts';
@@ -42,13 +43,18 @@ export async function startEmbedded(
   checkAccess(options);
   await checkNotBesideData(options);
   if (!existsSync(path)) await prepareDirectory(path);
+  const realPath = realpathSync(path);
   // 2. Take the lock, which decides who runs the node. 3. Run it. 4. Connect a client to it.
   const connection =
     options.shared && fork
       ? await share(options, run, fork)
       : await connectWhenRunning(runAlone(path, options, run), options);
   // 5. Tie the two together, and let `ready` wait until the node has caught up.
-  return embedNode(options, connection, hooks);
+  const node = embedNode(options, connection, hooks);
+  // 6. Let the jobs of a process that ends run again without waiting for their leases.
+  if (hooks.hasQueues !== false)
+    superviseWorkers(realPath, connection, node, options.shared === true);
+  return node;
 }
 
 function share(options: EmbeddedOptions, run: RunNode, fork: ForkNode): Promise<NodeConnection> {

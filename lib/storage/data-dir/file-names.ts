@@ -13,6 +13,8 @@ export const KEYS_REQUIRED_FILE = 'keys-required';
 export const LEAVING_FILE = 'leaving';
 /** An empty file, on which the callers that such a holder waits for hold a shared lock. */
 export const WAITING_FILE = 'waiting';
+/** Begins the name of a file that lists the leases of one process's workers, and is locked by that process. */
+export const WORKERS_PREFIX = 'workers-';
 /** The key that an embedded node without `members` generates. */
 export const OWN_KEY_FILE = 'cluster.key_secret';
 /** The other members on the node's file system, as JSON. */

@@ -25,6 +25,7 @@ import {
   OPTIONS_FILE,
   OWN_KEY_FILE,
   WAITING_FILE,
+  WORKERS_PREFIX,
 } from '../../storage/data-dir/file-names.ts';
 import {
   IDENTITY_FILE,
@@ -106,6 +107,7 @@ export function isKnownFile(subdirectory: (typeof SUBDIRECTORIES)[number], name:
   if (subdirectory === 'snapshots') return classifyFileName(name) !== 'unknown';
   if (subdirectory === 'wal') return isLogFile(name);
   if (subdirectory === 'flight') return recordingSegmentId(name) !== null;
+  if (subdirectory === '' && name.startsWith(WORKERS_PREFIX)) return true;
   return KNOWN_FILES[subdirectory]?.includes(name) === true;
 }
 

@@ -185,7 +185,8 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       const found = this.#leases.get(lease) as Expiring;
       if (op === 'lease.keep') found.expiresAt = this.#expiryTime(found.ttl);
       else {
-        this.queues.endLease(lease, request.unused ? 'unused' : 'revoked');
+        const end = request.unused ? 'unused' : 'revoked';
+        this.queues.endLease(lease, request.crashed ? 'expired' : end);
         this.#removeLease(lease);
         if (request.deleteKey) this.#write({ op: 'delete', key: request.deleteKey });
       }

@@ -33,6 +33,7 @@ export type KvRequest = {
   readonly withLeases?: boolean;
   readonly lease?: number | 'keep';
   readonly unused?: boolean;
+  readonly crashed?: boolean;
   readonly ifFree?: boolean;
   readonly deleteKey?: string;
   readonly rev?: number;

@@ -31,6 +31,7 @@ export type QueueRequest = {
   readonly job?: number;
   readonly state?: JobState;
   readonly lease?: number | 'keep';
+  readonly crashed?: boolean;
   readonly worker?: string;
   readonly limit?: number;
   readonly prefetch?: number;
@@ -76,6 +77,7 @@ export type QueueRequest = {
 /** Returns whether a cluster at `version` lacks something that version 6 or a later one has added to a request. */
 export function isTooNewFor(request: QueueRequest, version: number): boolean {
   return (
+    (version < FEATURES.crashReports && request.crashed !== undefined) ||
     (version < FEATURES.jobRemoval && request.op === 'queue.lost') ||
     (version < FEATURES.waitingNotices && request.queues !== undefined) ||
     (version < FEATURES.scheduleUpdates && replacesInGroup(request)) ||

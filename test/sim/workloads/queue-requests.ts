@@ -345,7 +345,9 @@ export class QueueRequests {
   #replaceLease(prng: Prng): Request {
     if (this.#leases.length < 2) return this.#grantLease(prng);
     const { lease } = prng.pick(this.#leases);
-    return { op: 'lease.revoke', lease, ...(prng.happens(0.5) && { unused: true }) };
+    const roll = prng.between(0, 1);
+    const flags = { ...(roll < 0.5 && { unused: true }), ...(roll > 0.75 && { crashed: true }) };
+    return { op: 'lease.revoke', lease, ...flags };
   }
 
   #read(prng: Prng, queue: string): Request {

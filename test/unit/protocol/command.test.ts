@@ -72,7 +72,7 @@ for (const [op, args, command] of [
   ['session.close', { session: 4 }, { session: 4 }],
   ['lease.grant', { ttl: 5, session: 4, seq: 1 }, { ttl: 5, owner: null, leasesMax: null }],
   ['lease.keep', { lease: 4 }, { lease: 4 }],
-  ['lease.revoke', { lease: 4 }, { lease: 4, unused: false, deleteKey: null }],
+  ['lease.revoke', { lease: 4 }, { lease: 4, unused: false, deleteKey: null, crashed: false }],
   ['range', {}, { ...unbounded, limit: 1000, ...readDefaults }],
   [
     'range',

@@ -68,8 +68,8 @@ type ConsumerOptions<Value> = {
    */
   readonly concurrency?: number | undefined;
   /**
-   * How long the jobs of this worker wait after it has died, in milliseconds. It does not limit how
-   * long a job may run.
+   * How long the jobs of this worker wait after it has died, in milliseconds, unless its embedded node
+   * notices that sooner. It does not limit how long a job may run.
    * @default 30000
    */
   readonly ttlMs?: number | undefined;

@@ -38,6 +38,7 @@ export class WorkerLease {
   constructor(environment: FeatureEnvironment, lease: KeepAliveLease, ttlMs: number) {
     this.#environment = environment;
     this.#lease = lease;
+    environment.closure?.revocations?.workerLeases?.add(lease.id);
     const { signal } = lease;
     onAbort(signal, () => {
       for (const job of [...this.#jobs]) job.abort('lost', signal.reason);

@@ -93,15 +93,23 @@ export function passWallDeadlines(
   }
 }
 
-/** Returns the jobs of a lease that has ended. */
-export function onLeaseEnded(database: QueueDatabase, lease: number, end: LeaseEnd): void {
+/**
+ * Returns the jobs of a lease that has ended.
+ *
+ * @param byClock One clock entry can expire many leases, so they share the budget of `advanceQueues`.
+ */
+export function onLeaseEnded(
+  database: QueueDatabase,
+  lease: number,
+  end: LeaseEnd,
+  byClock = false,
+): void {
   const { queues } = database;
   const worker = queues.catalog.isUsed ? queues.claims.findWorker(lease) : null;
   if (worker === null) return;
   queues.claims.updateWorker(lease, worker, null);
   const task = { kind: end, target: lease };
-  // One clock entry can expire many leases, so they share the budget of `advanceQueues`.
-  if (end === 'expired') queues.tasks.add(task);
+  if (byClock) queues.tasks.add(task);
   else startTask(database, task);
 }
 

@@ -16,6 +16,21 @@ test('a single crash and any number of revocations cost a job no attempt', (t) =
   t.is(driver.run('info').suspects, 0);
 });
 
+test('a revocation with `crashed` counts as a crash at once, even if it also says `unused`', (t) => {
+  const driver = new TimedDriver();
+  enableVersion(driver.machine, 11);
+  const id = driver.publish('a');
+  for (const [crashes, state] of [
+    [1, 'ready'],
+    [2, 'delayed'],
+  ] as const) {
+    const lease = grantLease(driver.machine);
+    driver.take(lease);
+    driver.send({ op: 'lease.revoke', lease, crashed: true, unused: crashes === 2 });
+    t.like(driver.get(id), { state, crashes, attempts: 0 });
+  }
+});
+
 test('a job with one attempt never runs twice, unless its lease says that it has not started', (t) => {
   const driver = new TimedDriver();
   const [crashed, revoked, unused] = [1, 2, 3].map((n) => driver.publish(n, { maxAttempts: 1 }));

@@ -86,6 +86,13 @@ export const QUEUES = {
 
 /** Bugs in the counters of queues, and in the operations that workers do not use. */
 export const QUEUE_OPERATIONS = {
+  'reported-crash-counts-as-a-shutdown': replace(
+    () => import('../../../../lib/kv/queues/cleanup/cleanup.ts'),
+    {
+      onLeaseEnded: (onLeaseEnded, queues, lease, end, byClock) =>
+        onLeaseEnded(queues, lease, end === 'expired' && !byClock ? 'revoked' : end, byClock),
+    },
+  ),
   'purge-counts-running-jobs-twice': replace(() => import('../../../../lib/kv/queues/writes.ts'), {
     QUEUE_WRITE_HANDLERS: (handlers) =>
       patch(handlers, {
@@ -135,8 +142,8 @@ export const QUEUE_OPERATIONS = {
     release: (release, database, command) => release(database, patch(command, { reason: null })),
   }),
   'revoke-ignores-unused': replace(() => import('../../../../lib/kv/queues/cleanup/cleanup.ts'), {
-    onLeaseEnded: (onLeaseEnded, queues, lease, end) =>
-      onLeaseEnded(queues, lease, end === 'unused' ? 'revoked' : end),
+    onLeaseEnded: (onLeaseEnded, queues, lease, end, byClock) =>
+      onLeaseEnded(queues, lease, end === 'unused' ? 'revoked' : end, byClock),
   }),
   'txn-checks-the-size-of-each-publish-alone': replace(
     () => import('../../../../lib/kv/queues/dry-run.ts'),

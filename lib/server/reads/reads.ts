@@ -27,6 +27,7 @@ type IncomingRequest = { readonly node: NodeId; readonly internalId: number };
  * between nodes.
  *
  *     stale read, or quorum confirmed by the client ─────────────────────────────► queue
+ *     on the only voter ─────────────────────────────────────────► index ────────► queue
  *     on the leader ──► core (heartbeat round or leader lease) ──► index ────────► queue
  *     on a follower ──► batch ──► ReadIndex ──► leader ──► ReadIndexReply ───────► queue
  *
@@ -53,9 +54,11 @@ export class ReadCoordinator {
     const { clock, identity, replies } = this.#context;
     const status = this.#context.getStatus();
     const readsNeedingIndex: PendingRequest[] = [];
+    const ownIndex = this.#findOwnIndex();
     for (const pending of batch) {
       if (parseReadMode(pending) === 'stale' || this.#acceptQuorumRead(pending))
         this.#queue.add(pending, 0);
+      else if (ownIndex !== null) this.#queue.add(pending, ownIndex);
       else readsNeedingIndex.push(pending);
     }
     if (readsNeedingIndex.length === 0) return;
@@ -68,6 +71,17 @@ export class ReadCoordinator {
       });
     }
     this.#readsToSend.push(...readsNeedingIndex);
+  }
+
+  /**
+   * Returns the commit index if this leader is the only voter, because no other node can then have been
+   * elected. A service in a worker thread has no `quorumId`. Its status may be older than a new voter.
+   */
+  #findOwnIndex(): Index | null {
+    const { identity, quorumId } = this.#context;
+    const status = this.#context.getStatus();
+    if (quorumId === undefined || !status?.hasCommitted) return null;
+    return isQuorum(status.configuration, (id) => id === identity.node) ? status.commit : null;
   }
 
   /**

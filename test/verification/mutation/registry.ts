@@ -148,6 +148,7 @@ const FIRST_DETECTOR: Readonly<Record<string, string>> = {
   'offer-of-a-session-never-expires': 'pipelining',
   'expiry-never-scheduled': 'database',
   'quorum-read-without-quorum': 'failover',
+  'only-voter-reads-alone-forever': 'quorum-reads',
   'check-quorum-satisfied-by-one-follower': 'scenarios',
   'replication-waits-for-heartbeat-after-loss': 'scenarios',
   'pre-vote-ignores-recent-leader': 'fast-failover',

@@ -99,4 +99,27 @@ export const QUORUM_READ_SCENARIOS: Readonly<Record<string, Scenario>> = {
         `n${ids.join(' and n')} may not confirm a read at n${leader}`,
       );
   },
+
+  async 'a leader reads on its own only while it is the only voter'(seed) {
+    const { cluster, healed, leader, followers } = await startCluster(5, seed);
+    const [stale, , successor] = followers as [NodeId, NodeId, NodeId];
+    const { client } = startApplication(cluster);
+    const change = async (call: 'demoteMember' | 'promoteMember'): Promise<void> => {
+      for (const id of followers) await cluster.complete(client[call](id));
+      await healed.waitForConvergence();
+    };
+    await cluster.replicate(5, { op: 'put', key: KEY, value: 'old' });
+    await change('demoteMember');
+    const reconnect = cluster.isolate(leader);
+    const alone = await cluster.request(leader, { op: 'get', key: KEY });
+    expectEqual(alone.kind, 'ok', 'the result of a read at the only voter');
+    reconnect();
+    await change('promoteMember');
+    const heal = await deposeUnnoticed(cluster, [leader, stale], successor);
+    const { kind } = await cluster.request(successor, { op: 'put', key: KEY, value: 'new' });
+    expect(kind === 'ok', 'the successor commits a write');
+    const deposed = await cluster.request(leader, { op: 'get', key: KEY });
+    expect(deposed.kind !== 'ok', 'a deposed leader that was once alone serves no read');
+    heal();
+  },
 };

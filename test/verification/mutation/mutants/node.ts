@@ -168,6 +168,17 @@ export const CLIENTS = {
       );
     },
   })),
+  'only-voter-reads-alone-forever': replaceReadContext((context) => {
+    let voters: readonly number[] | null = null;
+    return {
+      getStatus() {
+        const status = context.getStatus();
+        if (status?.configuration.voters.length === 1) voters = status.configuration.voters;
+        if (!status || !voters) return status;
+        return patch(status, { configuration: { ...status.configuration, voters, outgoing: [] } });
+      },
+    };
+  }),
   'request-ids-reused-after-restart': replace(
     () => import('../../../../lib/server/requests/pending.ts'),
     {

@@ -43,7 +43,8 @@ export function groupCommit(
         raftMetrics?.syncs.add(clock.now() - startedAt);
         return durableOutputs;
       };
-      return log.commit(writes)?.then(onSynced) ?? onSynced();
+      const isAlone = outputs[0]?.status.configuration.members.length === 1;
+      return log.commit(writes, isAlone)?.then(onSynced) ?? onSynced();
     },
     PENDING_MAX,
     { weightOf: writeBytes, weightMax: BATCH_BYTES_MAX },

@@ -13,13 +13,14 @@ export interface LogStore {
    * last stored index replaces that suffix, and a write with a `base` replaces the whole log. Only
    * one commit may be in progress at a time.
    *
+   * @param isAlone whether the node has no peers, so that a sync in this thread delays no message.
    * @returns nothing if the writes are already durable (a single small write is synced in this
    * thread), otherwise a promise that resolves when they are.
    * @throws {StorageError} if any byte may be missing. The log is then closed permanently: after a
    * failed sync the kernel may have dropped the dirty pages, so a retry could report false success.
    * @see Raft thesis §3.8 (persistent state), §10.2.1 (writing to disk in parallel)
    */
-  commit(writes: readonly LogWrite[]): Promise<void> | void;
+  commit(writes: readonly LogWrite[], isAlone?: boolean): Promise<void> | void;
 
   /** The `commit` call in progress, or null if there is none. Implementations may omit this. */
   readonly pendingCommit?: Promise<void> | null;

@@ -41,6 +41,8 @@ const IDLE_MS = 50;
 const IN_THREAD_MS_MAX = 1;
 /** A batch with more entries than this indicates load, so it is synced in the thread pool. */
 const IN_THREAD_ENTRIES_MAX = 2;
+/** A node without peers has no messages to handle during a sync, so its limits are this much higher. */
+const ALONE_SCALE = 16;
 /** The smoothing factor of the moving average of sync times: each sync has a weight of 1/8. */
 const SYNCS_AVERAGED = 8;
 
@@ -79,7 +81,7 @@ export class Wal implements LogStore {
     if (!writer.hasSeal) this.#startTimer();
   }
 
-  commit(writes: readonly WalWrite[]): Promise<void> | void {
+  commit(writes: readonly WalWrite[], isAlone = false): Promise<void> | void {
     this.#assertOpen();
     assert(!this.#isClosing, 'the log is being closed');
     assert(this.pendingCommit === null, 'another commit is already in progress');
@@ -87,7 +89,7 @@ export class Wal implements LogStore {
     if (content === null) return;
     this.#commitCount += 1;
     this.#startTimer();
-    if (this.#canSyncInThread(content)) {
+    if (this.#canSyncInThread(content, isAlone)) {
       this.#storeInThread(content);
       return;
     }
@@ -259,13 +261,14 @@ export class Wal implements LogStore {
   }
 
   /** A single small write on a fast disk finishes sooner without a handoff to the thread pool. */
-  #canSyncInThread(content: CoalescedWrite): boolean {
+  #canSyncInThread(content: CoalescedWrite, isAlone: boolean): boolean {
+    const scale = isAlone ? ALONE_SCALE : 1;
     return (
       content.base === null &&
       this.#pendingSeal === null &&
       this.#averageSyncMs <= IN_THREAD_MS_MAX &&
-      content.entries.length <= IN_THREAD_ENTRIES_MAX &&
-      batchBytes(content.entries) <= this.#options.inThreadBytes &&
+      content.entries.length <= scale * IN_THREAD_ENTRIES_MAX &&
+      batchBytes(content.entries) <= scale * this.#options.inThreadBytes &&
       this.#writer.fits(content)
     );
   }

@@ -1,4 +1,4 @@
-import { finalize, merge, mergeMap, type Observable, take } from 'rxjs';
+import { finalize, merge, mergeMap, Observable, take } from 'rxjs';
 import type { PeerMessage } from '../lib/protocol/peer/envelope.ts';
 import type { Input } from '../lib/raft/input.ts';
 import type { Intake } from '../lib/server/admission/intake-queue.ts';
@@ -80,8 +80,10 @@ export function serveRequests(
 
 function readClients({ network, clock }: ServiceContext): Observable<Intake> {
   const bytesOf = ({ frames }: ClientMessage): number => totalLength(frames);
-  return fromSocket(network.fromClients, clock, undefined, bytesOf, READ_BYTES_MAX).pipe(
-    bufferBurst(clock),
-    paceIntake(clock),
-  );
+  const socket$ = fromSocket(network.fromClients, clock, undefined, bytesOf, READ_BYTES_MAX);
+  // The private link joins the socket's messages, and ends with them.
+  return new Observable<ClientMessage>((out) => {
+    network.readPrivateClients?.((message) => out.next(message));
+    return socket$.subscribe(out);
+  }).pipe(bufferBurst(clock), paceIntake(clock));
 }

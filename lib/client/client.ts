@@ -10,6 +10,7 @@ import { createRemote, type RemoteOf } from './calls/remote-machine.ts';
 import { checkCloseOptions } from './calls/validate.ts';
 import { Closure, JOBS_WAIT_MS } from './common/closure.ts';
 import { RaftmqError } from './common/error.ts';
+import { PRIVATE_LINK } from './common/internal-options.ts';
 import type { ItemStream, WatchObserver } from './common/item-stream.ts';
 import type * as Op from './common/operations.ts';
 import {
@@ -53,6 +54,7 @@ import { createWatchManager } from './features/watch/setup.ts';
 import type { Watch } from './features/watch/watch.ts';
 import type { WatchManager } from './features/watch/watches.ts';
 import type { Platform } from './platform/platform.ts';
+import { PrivateLink, type PrivateLinkEnds } from './platform/private-link.ts';
 import { SYSTEM_PLATFORM } from './platform/system-platform.ts';
 import { TestClock } from './platform/test-clock.ts';
 import { Coordinator } from './requests/coordinator.ts';
@@ -144,7 +146,9 @@ export class Client {
   constructor(options: ClientOptions | LocalOptions, ownPlatform?: Platform) {
     const settings = resolveClientOptions(options);
     const testClock = TestClock.find(settings.endpoints);
-    const platform = ownPlatform ?? testClock?.applyTo(SYSTEM_PLATFORM) ?? SYSTEM_PLATFORM;
+    const link = (options as { readonly [PRIVATE_LINK]?: PrivateLinkEnds })[PRIVATE_LINK];
+    const system = link ? new PrivateLink(link).applyTo(SYSTEM_PLATFORM) : SYSTEM_PLATFORM;
+    const platform = ownPlatform ?? testClock?.applyTo(system) ?? system;
     const closure = new Closure(this);
     this.#coordinator = new Coordinator(platform, settings, closure);
     this.#calls = new Calls(this.#coordinator);

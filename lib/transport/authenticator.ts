@@ -146,6 +146,12 @@ export class Authenticator {
     return routingId;
   }
 
+  /** The principal of the node's own application, or null if the node accepts plaintext. */
+  get ownPrincipal(): Principal | null {
+    const key = this.serverKeyPair?.publicKey;
+    return key === undefined ? null : { name: NODE_NAME, role: 'admin', key };
+  }
+
   findPrincipal(routingId: Buffer): Principal {
     return this.#byTag.get(routingId.toString('latin1', 0, TAG_BYTES))?.principal ?? ANONYMOUS;
   }

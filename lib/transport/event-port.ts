@@ -98,14 +98,23 @@ export class EventPort {
       if (!socket.closed) this.#checkUnread(sumBytes(retained));
     });
     const subscriptions = new SubscriptionTable();
-    const onMessage = (message: Buffer): void => {
-      subscriptions.handleMessage(message);
-      this.onSubscriptionChange();
-      if (message.toString('latin1', 0, SYNC_SUBSCRIPTION.length) === SYNC_SUBSCRIPTION)
-        this.syncRequests.push(message.toString('utf8', 1));
-    };
+    const onMessage = (message: Buffer): void => this.onSubscription(subscriptions, message);
     readSubscriptions(socket, onMessage).catch(this.#onError);
     return subscriptions;
+  }
+
+  /** Applies a message that subscribes or unsubscribes to the table of its socket. */
+  onSubscription(subscriptions: SubscriptionTable, message: Buffer): void {
+    subscriptions.handleMessage(message);
+    this.onSubscriptionChange();
+    if (message.toString('latin1', 0, SYNC_SUBSCRIPTION.length) === SYNC_SUBSCRIPTION)
+      this.syncRequests.push(message.toString('utf8', 1));
+  }
+
+  /** Reports that a subscriber has started to lose events. */
+  reportDrop(): void {
+    this.#report('drop-events', {});
+    this.dropCount += 1;
   }
 
   /**
@@ -205,8 +214,8 @@ export class EventPort {
   }
 
   #onFull(event: Event, { code }: NodeJS.ErrnoException): void {
-    if (code === 'EAGAIN') this.#report('drop-events', {});
-    this.dropCount += 1;
+    if (code === 'EAGAIN') this.reportDrop();
+    else this.dropCount += 1;
     this.#sendOrDrop(event);
   }
 

@@ -19,6 +19,13 @@ export interface Network {
   /** The frames of each peer message, without the routing ID. */
   readonly fromPeers: AsyncIterable<readonly Buffer[]>;
   readonly fromClients: AsyncIterable<ClientMessage>;
+  /**
+   * Starts to deliver the messages of the node's own application, if that has a private link. If
+   * `onMessage` returns a promise, reading pauses until that resolves.
+   */
+  readonly readPrivateClients?:
+    | ((onMessage: (message: ClientMessage) => Promise<void> | void) => void)
+    | undefined;
   /** The topic and body of each heartbeat and role change of a peer. A consumer that lags loses the oldest. */
   readonly heartbeats: AsyncIterable<readonly Buffer[]>;
   /**
@@ -142,8 +149,19 @@ export function isDisconnect({ client, frames }: ClientMessage): boolean {
 
 export type LinkEvent = { readonly peer: number; readonly up: boolean };
 
+type ClientPortMember = 'fromClients' | 'readPrivateClients' | 'toClient' | 'isSlowClient';
+
+/** The part of the network that receives requests and sends replies. */
+export type ClientPort = Pick<Network, ClientPortMember | 'close'>;
+
+/** The part of the network that publishes events. */
+export type EventNetwork = { readonly subscribers: Subscribers } & Pick<
+  Network,
+  'hasSubscriber' | 'hasSubscriberUnder' | 'listSubscriptions' | 'publish' | 'offer'
+>;
+
 /** The part of the network that Raft needs: everything except the client port. */
-export type RaftNetwork = Omit<Network, 'fromClients' | 'toClient' | 'isSlowClient'>;
+export type RaftNetwork = Omit<Network, ClientPortMember>;
 
 /** A network whose authorized keys can change while it is open. */
 export type KeyringTarget = {
@@ -160,7 +178,4 @@ export type ServiceThreadNetwork = ServiceNetwork &
 /**
  * The part of the network that serves clients. It uses `toPeer` to forward requests and replies.
  */
-export type ServiceNetwork = Pick<
-  Network,
-  'fromClients' | 'toClient' | 'isSlowClient' | 'toPeer' | 'links' | 'close'
->;
+export type ServiceNetwork = ClientPort & Pick<Network, 'toPeer' | 'links'>;

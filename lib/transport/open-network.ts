@@ -11,7 +11,9 @@ import { scheduleInBatches } from './io-scheduling.ts';
 import { listenAt, namedEndpoint, toBindAddress } from './listen.ts';
 import type {
   ClientMessage,
+  ClientPort,
   ClientRoute,
+  EventNetwork,
   KeyringTarget,
   Network,
   NodeEndpoints,
@@ -20,9 +22,12 @@ import type {
 } from './network.ts';
 import { PeerLinks } from './peer-links.ts';
 import { PORTS } from './ports.ts';
+import { addPrivateClients } from './private/client-port.ts';
+import { addPrivateSubscriber } from './private/event-port.ts';
+import { type LinkEnds, Pipe } from './private/pipe.ts';
 import { receiveMessages } from './receive.ts';
-import { ReplyQueues, type ReplyQueuesOptions } from './reply-queues.ts';
-import type { SlowConsumerMetrics } from './slow-consumers.ts';
+import { ReplyQueues } from './reply-queues.ts';
+import type { SlowConsumerMetrics, SlowConsumerOptions } from './slow-consumers.ts';
 import {
   CopyingContext,
   clientPortOptions,
@@ -44,6 +49,8 @@ export type NetworkOptions = {
   readonly access?: AuthOptions | undefined;
   /** Omitted if the node does not serve metrics. */
   readonly slowConsumers?: SlowConsumerMetrics | undefined;
+  /** The node's ends of the private link to its application. The network closes those that it uses. */
+  readonly link?: LinkEnds | undefined;
 };
 
 /** The options and state of one attempt to open a network. */
@@ -67,13 +74,15 @@ export function openNetwork(options: NetworkOptions): Promise<Network & KeyringT
     // heartbeats.
     const needsOwnContext = readLowFileLimit() !== null || attempt.authenticator !== null;
     const clientPort = openClientPort(needsOwnContext ? createContext(attempt) : context, attempt);
-    return { ...attempt.resources.add(clientPort), ...raftSockets };
+    return { ...linkClientPort(clientPort, attempt), ...linkEventPort(raftSockets, attempt) };
   });
 }
 
 /** Like `openNetwork`, but without the client port, for a thread that only runs Raft. */
 export function openRaftNetwork(options: NetworkOptions): Promise<RaftNetwork & KeyringTarget> {
-  return openAndWarn(options, (attempt) => openRaftSockets(attempt, createContext(attempt)));
+  return openAndWarn(options, (attempt) =>
+    linkEventPort(openRaftSockets(attempt, createContext(attempt)), attempt),
+  );
 }
 
 /**
@@ -84,7 +93,7 @@ export function openServiceNetwork(options: NetworkOptions): Promise<ServiceThre
   return open(options, (attempt) => {
     const { authenticator, resources } = attempt;
     const context = createContext(attempt);
-    const clientPort = resources.add(openClientPort(context, attempt));
+    const clientPort = linkClientPort(openClientPort(context, attempt), attempt);
     const links = resources.add(new PeerLinks(context, attempt, false));
     return {
       ...clientPort,
@@ -95,6 +104,23 @@ export function openServiceNetwork(options: NetworkOptions): Promise<ServiceThre
       close: resources.close,
     };
   });
+}
+
+/** Call this after the last bind. A pipe that a failed attempt has closed cannot be opened again. */
+function linkClientPort(port: ClientPort, attempt: OpenAttempt): ClientPort {
+  const { link, resources } = attempt;
+  return resources.add(link ? addPrivateClients(port, new Pipe(link.requests), attempt) : port);
+}
+
+/** Like `linkClientPort`, for the event port. */
+function linkEventPort(
+  { events, ...network }: RaftSockets,
+  { link, resources }: OpenAttempt,
+): RaftNetwork & KeyringTarget {
+  if (!link) return network;
+  const pipe = new Pipe(link.events);
+  resources.add({ close: () => pipe.close(LINGER_MS) });
+  return { ...network, ...addPrivateSubscriber(network, events, pipe) };
 }
 
 function open<T>(options: NetworkOptions, create: (attempt: OpenAttempt) => T): Promise<T> {
@@ -130,7 +156,9 @@ function createContext({ logger, authenticator, resources }: OpenAttempt): Conte
   return context;
 }
 
-function openRaftSockets(attempt: OpenAttempt, context: Context): RaftNetwork & KeyringTarget {
+type RaftSockets = RaftNetwork & EventNetwork & KeyringTarget & { readonly events: EventPort };
+
+function openRaftSockets(attempt: OpenAttempt, context: Context): RaftSockets {
   const { self, limits, authenticator, resources } = attempt;
   const [peerSocket, close] = listenAt(
     Router,
@@ -144,6 +172,7 @@ function openRaftSockets(attempt: OpenAttempt, context: Context): RaftNetwork & 
   const links = resources.add(new PeerLinks(context, attempt));
   const events = resources.add(new EventPort(context, attempt, links.fail));
   return {
+    events,
     fromPeers: receiveMessages(peerSocket, ([, ...frames]) => (frames.length > 0 ? frames : null)),
     heartbeats: links.heartbeats,
     pings: links.pings,
@@ -218,7 +247,7 @@ class Resources {
   };
 }
 
-type ClientPortOptions = ReplyQueuesOptions & {
+type ClientPortOptions = SlowConsumerOptions & {
   readonly self: NodeEndpoints;
   readonly limits: NetworkLimits;
   readonly authenticator: Authenticator | null;
@@ -228,7 +257,7 @@ type ClientPortOptions = ReplyQueuesOptions & {
  * Opens the ROUTER socket that receives client requests and sends the replies.
  * @throws {TransportError} if the port cannot be bound.
  */
-function openClientPort(context: Context, options: ClientPortOptions) {
+function openClientPort(context: Context, options: ClientPortOptions): ClientPort {
   const { self, limits, authenticator } = options;
   const [socket, close] = listenAt(
     NotifyingRouter,
@@ -256,7 +285,7 @@ function openClientPort(context: Context, options: ClientPortOptions) {
       if (!socket.closed) socket.linger = Math.max(0, Math.ceil(deadline - performance.now()));
       await close();
     },
-  } satisfies Pick<Network, 'fromClients' | 'toClient' | 'isSlowClient' | 'close'>;
+  };
 }
 
 /** Looks up the principal on each use, because a key can be revoked while a request waits. */

@@ -1,9 +1,11 @@
 import { LRUCache } from 'lru-cache';
 
+/** The requests of a client with this much unread are rejected. */
+export const UNREAD_REPLY_BYTES_MAX = 64 << 20;
+
 /** The limits on unread replies, in bytes (docs/protocol.md#unread-replies). */
 const LIMITS = {
-  /** The requests of a client with this much unread are rejected. */
-  client: 64 << 20,
+  client: UNREAD_REPLY_BYTES_MAX,
   /** Once all clients together have this much unread, memory is scarce. */
   shared: 128 << 20,
   /** While memory is scarce, this replaces `client`. */

@@ -7,7 +7,11 @@ import type { ClientRoute } from './network.ts';
 import { ReplyBudget } from './reply-budget.ts';
 import { detach, totalLength } from './retained-bytes.ts';
 import { insertMarker, SentMessages } from './sent-messages.ts';
-import type { SlowConsumerMetrics } from './slow-consumers.ts';
+import {
+  reportSlowClient,
+  type SlowConsumerMetrics,
+  type SlowConsumerOptions,
+} from './slow-consumers.ts';
 
 /** The approximate memory that a queued frame needs in addition to its contents. */
 const FRAME_OVERHEAD_BYTES = 400;
@@ -47,11 +51,6 @@ class Backlog {
   }
 }
 
-export type ReplyQueuesOptions = {
-  readonly logger: Logger;
-  readonly slowConsumers?: SlowConsumerMetrics | undefined;
-};
-
 /**
  * Sends replies in order, and limits the bytes that clients leave unread. ZeroMQ takes only a few
  * messages for each client, and the others wait here, where they can be dropped.
@@ -65,7 +64,7 @@ export class ReplyQueues {
   readonly #budget = new ReplyBudget();
   readonly #collections = new CollectionTrigger();
 
-  constructor(socket: Pick<Router, 'send' | 'closed'>, options: ReplyQueuesOptions) {
+  constructor(socket: Pick<Router, 'send' | 'closed'>, options: SlowConsumerOptions) {
     this.#socket = socket;
     this.#logger = rateLimited(options.logger, { by: ['reason', 'action'] });
     this.#metrics = options.slowConsumers;
@@ -119,15 +118,9 @@ export class ReplyQueues {
     this.#collections.request();
   }
 
-  #report(backlog: Backlog, { principal }: ClientRoute, bytes: number): void {
+  #report(backlog: Backlog, client: ClientRoute, bytes: number): void {
     backlog.isReported = true;
-    const action = 'reject-requests';
-    this.#metrics?.count(action);
-    this.#logger.warn('consumer.slow', {
-      action,
-      bytes,
-      ...(principal && { client: principal.name }),
-    });
+    reportSlowClient({ logger: this.#logger, slowConsumers: this.#metrics }, client, bytes);
   }
 
   #backlogOf(key: string): Backlog {

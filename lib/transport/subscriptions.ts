@@ -47,6 +47,12 @@ export class SubscriptionTable {
   #keyTopicCount = 0;
   #cancelledChannels: PrefixFilter | null = null;
   #cancelledKeys: PrefixFilter | null = null;
+  readonly #isExact: boolean;
+
+  /** @param options `isExact` is for a socket that drops no subscription, so that cancellations are believed. */
+  constructor({ isExact = false } = {}) {
+    this.#isExact = isExact;
+  }
 
   /** Applies a subscribe or unsubscribe message from the XPUB, and ignores any other message. */
   handleMessage(message: Buffer): void {
@@ -62,7 +68,7 @@ export class SubscriptionTable {
       if (hasCapacity) this.#update(prefix, 1);
       else this.#overflowCount += 1;
     } else if (kind === UNSUBSCRIBE) {
-      this.#rememberCancelled(prefix);
+      if (!this.#isExact) this.#rememberCancelled(prefix);
       if (isKnown) this.#update(prefix, -1);
       else if (this.#overflowCount > 0) this.#overflowCount -= 1;
     }

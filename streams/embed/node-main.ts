@@ -13,7 +13,7 @@ async function run(): Promise<void> {
   // These imports come after those calls, and their failures must reach the application.
   const { runEmbedded } = await import('./run-embedded.ts');
   void application.loadRequested.then(() => application.send({ kind: 'loaded' }));
-  const { options, lock } = await application.startRequested;
+  const { options, lock, link } = await application.startRequested;
   const starting = new AbortController();
   const { signal } = starting;
   void application.stopRequested.then(() => starting.abort());
@@ -27,12 +27,14 @@ async function run(): Promise<void> {
     });
   };
   const { logger } = application;
-  const control = await runEmbedded({ ...options, logger, signal }, lock, reportMembership).catch(
-    (error: unknown) => (error === signal.reason ? null : Promise.reject(error)),
-  );
+  const control = await runEmbedded(
+    { ...options, logger, signal, link },
+    lock,
+    reportMembership,
+  ).catch((error: unknown) => (error === signal.reason ? null : Promise.reject(error)));
   if (control === null) return;
-  const { clientEndpoint, secret } = control;
-  application.send({ kind: 'started', clientEndpoint, secret });
+  const { endpoints, secret } = control;
+  application.send({ kind: 'started', endpoints, secret });
   void application.stopRequested.then(control.stop);
   await control.closed;
 }

@@ -9,8 +9,10 @@ import { readIdentity } from '../../lib/storage/data-dir/data-directory.ts';
 import { releaseLock } from '../../lib/storage/data-dir/lock.ts';
 import { StorageError } from '../../lib/util/errors.ts';
 import { runCheckedMember } from '../startup/run-member.ts';
-import { internalsOf, type RunningNode } from '../startup/run-node.ts';
+import { type InternalOptions, internalsOf, type RunningNode } from '../startup/run-node.ts';
 import { observeMemberWarnings } from './member-warnings.ts';
+
+type NodeOptions = EmbeddedOptions & Pick<InternalOptions, 'link'>;
 
 /**
  * Runs the node of `startNode` or `replicate` on this thread, and resolves after its first turn.
@@ -19,7 +21,7 @@ import { observeMemberWarnings } from './member-warnings.ts';
  * @param onCreated receives the node before its first turn.
  */
 export async function runEmbedded(
-  options: EmbeddedOptions,
+  options: NodeOptions,
   lock: number,
   onCreated: (node: RunningNode) => void,
 ): Promise<OwnNode> {
@@ -39,8 +41,8 @@ export async function runEmbedded(
   return { ...controlNode(id, node), closed };
 }
 
-async function runInDirectory(options: EmbeddedOptions, lock: number): Promise<RunningNode> {
-  const { config, id, addressesFrom } = options;
+async function runInDirectory(options: NodeOptions, lock: number): Promise<RunningNode> {
+  const { config, id, addressesFrom, link } = options;
   const path = join(config.data, `${id}`);
   const stored = await readIdentity(path);
   // A supervisor's restart must not undo a removal.
@@ -51,20 +53,27 @@ async function runInDirectory(options: EmbeddedOptions, lock: number): Promise<R
         'to add it again as a new member, delete that directory',
     );
   }
-  if (addressesFrom !== 'data') return await runCheckedMember({ ...options, internal: { lock } });
+  if (addressesFrom !== 'data')
+    return await runCheckedMember({ ...options, internal: { lock, link } });
   // An existing node takes its address and its peers from its log.
   const chosen = stored === null ? await chooseEndpoints() : null;
   return await runCheckedMember({
     ...options,
     config: { ...config, nodes: chosen ? [{ id, ...chosen.endpoints }] : [] },
     http: config.nodes[0]?.http,
-    internal: { lock, mayOwnKey: true, mayMove: chosen === null, hasNewAddress: chosen !== null },
+    internal: {
+      lock,
+      link,
+      mayOwnKey: true,
+      mayMove: chosen === null,
+      hasNewAddress: chosen !== null,
+    },
   }).finally(chosen?.release);
 }
 
 function controlNode(id: number, node: RunningNode): Omit<OwnNode, 'closed'> {
   return {
-    clientEndpoint: node.endpoints.client,
+    endpoints: node.endpoints,
     secret: internalsOf(node).context.keyringWatcher?.secret ?? NO_SECRET,
     isMember: () => {
       const status = node.status();

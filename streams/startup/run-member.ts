@@ -115,7 +115,9 @@ function joinIfRejected(options: Options, first: RunningNode): RunningNode {
   const restart = async (error: unknown): Promise<RunningNode | null> => {
     if (!(error instanceof NotMemberError)) throw error;
     try {
-      current = await enterCluster({ ...options, signal }, true);
+      // The first node has closed the private link.
+      const internal = { ...options.internal, link: undefined };
+      current = await enterCluster({ ...options, signal, internal }, true);
       // `stop` may have been called just before the assignment.
       if (signal.aborted) await current.stop();
       return current;

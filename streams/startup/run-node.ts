@@ -111,6 +111,7 @@ export function withInternals(node: RunningNode, getInternals: () => NodeInterna
 /** What the embedding API and the test cluster may pass to a node, and applications may not. */
 export type InternalOptions = {
   readonly clock?: Clock;
+  readonly link?: NodeSetup['link'];
   /** What `findSecret` has returned. */
   readonly secret?: string | undefined;
   /** Lets the only member of a cluster keep a key in its directory, and so be closed without a secret. */
@@ -278,7 +279,7 @@ async function openSetup(options: NodeOptions, cleanup: CleanupStack): Promise<N
   const self = { cluster, node: id, incarnation, clusterId, origin };
   const identity = { ...self, version: maxVersion, processId: createProcessId() };
   const space = createNodeSpace(directory.path, computeSpaceSettings(config));
-  return { config, identity, logger, directory, space, customStateMachine };
+  return { config, identity, logger, directory, space, customStateMachine, link: options.link };
 }
 
 /** Recovers the log, snapshots and state machine, and creates the Raft state from them. */

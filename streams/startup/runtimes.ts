@@ -111,6 +111,7 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
       await proxy.channel.call('serve', {
         startedAt: common.startedAt + performance.timeOrigin,
         endpoints: common.endpoints,
+        link: setup.link,
         serviceMetrics: common.serviceMetrics?.memory ?? null,
         access: keyringWatcher && {
           ...keyringWatcher.access,
@@ -146,7 +147,7 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
 }
 
 function createNetworkOptions(
-  { config, identity, logger }: NodeSetup,
+  { config, identity, logger, link }: NodeSetup,
   { endpoints, serviceMetrics, keyringWatcher }: BaseContext,
 ) {
   const self = { id: identity.node, ...endpoints, listenHost: config.listen.host };
@@ -157,5 +158,6 @@ function createNetworkOptions(
     logger,
     access: keyringWatcher?.access,
     slowConsumers,
+    link,
   };
 }

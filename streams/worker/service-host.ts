@@ -132,6 +132,11 @@ export class ServiceHost {
       ...local,
       network: {
         fromClients: this.#channel.withBackpressure(network.fromClients),
+        readPrivateClients: (onMessage) =>
+          network.readPrivateClients?.((message) => {
+            onMessage(message);
+            return this.#channel.isFull ? this.#channel.waitForCapacity() : undefined;
+          }),
         links: network.links,
         toPeer: (peer, frames) => network.toPeer(peer, frames),
         toClient: (client, frames) => network.toClient(client, frames),

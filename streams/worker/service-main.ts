@@ -56,7 +56,7 @@ process.on('uncaughtException', (reason) => {
 
 async function serve(options: ServeOptions): Promise<void> {
   const { config, identity, dbPath } = workerOptions;
-  const { endpoints, dashboardAuth, access: sharedAccess } = options;
+  const { endpoints, link, dashboardAuth, access: sharedAccess } = options;
   // This thread has a heap of its own, which the clean-ups of the main thread do not collect.
   void cleanUpAfterGrowth(requestCollection);
   const limits = computeLimits(config);
@@ -71,7 +71,7 @@ async function serve(options: ServeOptions): Promise<void> {
   cleanup.add({ close: parkIfProcessIsExiting });
   const slowConsumers = serviceMetrics?.slowConsumers;
   network = cleanup.add(
-    await openServiceNetwork({ self, limits, logger: service.logger, access, slowConsumers }),
+    await openServiceNetwork({ self, limits, logger: service.logger, access, slowConsumers, link }),
   );
   const local = {
     clock: realClock,

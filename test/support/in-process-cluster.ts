@@ -1,10 +1,12 @@
 import { Client, type ClientOptions, connect } from '../../lib/client/client.ts';
+import { PrivateLink } from '../../lib/client/platform/private-link.ts';
 import { SYSTEM_PLATFORM } from '../../lib/client/platform/system-platform.ts';
 import type { ClientClock } from '../../lib/client/time/clock.ts';
 import { committedVersion } from '../../lib/raft/state/configurations.ts';
 import { freeAddress } from '../../lib/util/free-ports.ts';
 import { type Config, createConfig, type RunningNode, SILENT } from '../../streams/index.ts';
 import { runNode } from '../../streams/startup/run-node.ts';
+import { type LinkPair, openLinkPair } from './link-pair.ts';
 import { temporaryDirectory } from './temporary.ts';
 import { eventually } from './wait.ts';
 
@@ -14,9 +16,12 @@ const TIMEOUT_MS = 30_000;
 
 /** A cluster whose nodes run in this process, with real sockets and files. */
 export class InProcessCluster {
+  /** Makes the clients of all later clusters reach each node over a private link, as that of `startNode` does. */
+  static usesPrivateLinks = false;
   readonly config: Config;
   readonly #running = new Map<number, RunningNode>();
   readonly #clients: Client[] = [];
+  #platform = SYSTEM_PLATFORM;
 
   constructor(config: Config) {
     this.config = config;
@@ -29,8 +34,17 @@ export class InProcessCluster {
     logger = SILENT,
     secret?: string,
   ): Promise<void> {
-    const config = { ...this.config, ...settings };
-    this.#running.set(id, await runNode(config, id, logger, null, {}, { secret }));
+    const [config, link] = [{ ...this.config, ...settings }, await this.#link(id)];
+    this.#running.set(id, await runNode(config, id, logger, null, {}, { secret, link }));
+  }
+
+  async #link(id: number): Promise<LinkPair['node'] | undefined> {
+    const address = this.config.nodes.find((node) => node.id === id);
+    if (!InProcessCluster.usesPrivateLinks || !address) return undefined;
+    const { node, application } = await openLinkPair();
+    const link = new PrivateLink({ ...application, endpoints: [address.client, address.events] });
+    this.#platform = link.applyTo(this.#platform);
+    return node;
   }
 
   /**
@@ -38,7 +52,8 @@ export class InProcessCluster {
    * cluster. It resolves once the node has enabled its cluster version, which no request then precedes.
    */
   async bootAlone(id: number): Promise<void> {
-    const node = await runNode(this.config, id, SILENT, null, {}, { hasNewAddress: true });
+    const internal = { hasNewAddress: true, link: await this.#link(id) };
+    const node = await runNode(this.config, id, SILENT, null, {}, internal);
     this.#running.set(id, node);
     const version = this.config.clusterVersion;
     await eventually(() => {
@@ -57,7 +72,8 @@ export class InProcessCluster {
   client(options: Partial<ClientOptions> = {}, clock?: ClientClock): Client {
     const endpoints = this.config.nodes.map(({ client }) => client);
     const all = { endpoints, timeoutMs: TIMEOUT_MS, ...options };
-    const client = clock ? new Client(all, { ...SYSTEM_PLATFORM, clock }) : connect(all);
+    const platform = clock ? { ...this.#platform, clock } : this.#platform;
+    const client = platform === SYSTEM_PLATFORM ? connect(all) : new Client(all, platform);
     this.#clients.push(client);
     return client;
   }

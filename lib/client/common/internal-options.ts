@@ -1,6 +1,9 @@
 /** An internal option of `connect`, which says that the endpoints are those of a node on this host. */
 export const BESIDE_NODE: unique symbol = Symbol('beside node');
 
+/** An internal option of `connect`: the `PrivateLinkEnds` of the application's own node. */
+export const PRIVATE_LINK: unique symbol = Symbol('private link');
+
 /**
  * An internal option of `connect`. The client calls it with whether it can reach a node that has a
  * leader. Unlike `state`, that changes as soon as a connection closes.

@@ -1,4 +1,5 @@
 import type { ChildProcess } from 'node:child_process';
+import type { Pipe } from '../../transport/private/pipe.ts';
 import type { EmbeddedOptions } from './options.ts';
 
 /** The controls of a running node, which are the same wherever it runs. */
@@ -19,8 +20,10 @@ export type NodeControl = {
 
 /** A node that the caller runs itself. */
 export type OwnNode = NodeControl & {
-  /** The advertised endpoint. */
-  readonly clientEndpoint: string;
+  /** The advertised endpoints. */
+  readonly endpoints: { readonly client: string; readonly events: string };
+  /** The caller's ends of the private link, if the node runs in a child and is not shared. */
+  readonly link?: { readonly requests: Pipe; readonly events: Pipe } | undefined;
   /** The value of the option `secret` with which a client connects to the node. */
   readonly secret: string;
 };

@@ -1,8 +1,10 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { addAbortListener } from 'node:events';
+import type { Duplex } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { environmentWithoutSecret } from '../../auth/secret.ts';
 import { leaveLockToChild, releaseLock } from '../../storage/data-dir/lock.ts';
+import { type LinkEnds, Pipe } from '../../transport/private/pipe.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
 import { deserializeError, type SerializedError } from '../worker/rpc.ts';
 import { IGNORED_SIGNALS } from './ignored-signals.ts';
@@ -16,6 +18,7 @@ export type ToNode =
       readonly options: Omit<EmbeddedOptions, 'logger' | 'signal'>;
       /** The inherited descriptor that holds the lock of the data directory. */
       readonly lock: number;
+      readonly link: LinkEnds<number> | undefined;
     }
   | { readonly kind: 'load' }
   | { readonly kind: 'stop'; readonly isRemoved: boolean };
@@ -23,7 +26,7 @@ export type ToNode =
 /** A message from the process of a node. `closed` is the last one. */
 export type FromNode =
   | { readonly kind: 'loaded' }
-  | { readonly kind: 'started'; readonly clientEndpoint: string; readonly secret: string }
+  | { readonly kind: 'started'; readonly endpoints: OwnNode['endpoints']; readonly secret: string }
   | { readonly kind: 'membership'; readonly isMember: boolean }
   | {
       readonly kind: 'log';
@@ -36,8 +39,9 @@ export type FromNode =
 /** A graceful shutdown takes far less time, so a process that exceeds this is stuck. */
 const STOP_TIMEOUT_MS = 30_000;
 
-/** The position of the lock in the child's `stdio`. */
+/** The positions of the lock and the private link in the child's `stdio`. */
 const LOCK_FD = 4;
+const LINK_FDS: LinkEnds<number> = { requests: 5, events: 6 };
 
 /**
  * These cannot be set once the process is running. A small young generation frees buffers sooner,
@@ -99,13 +103,21 @@ export function forkNode(
     // Ctrl-C must reach only the application, which may need its node to shut down.
     detached: true,
     serialization: 'advanced',
-    stdio: ['ignore', 'ignore', 'pipe', 'ipc', lock],
+    stdio: [
+      'ignore',
+      'ignore',
+      'pipe',
+      'ipc',
+      lock,
+      ...(shared ? [] : (['pipe', 'pipe'] as const)),
+    ],
   });
 }
 
 class NodeProcess implements OwnNode {
-  clientEndpoint = '';
+  endpoints = { client: '', events: '' };
   secret = '';
+  readonly link: OwnNode['link'];
   readonly started: Promise<void>;
   /** Settles once the process has exited and all its messages have arrived. */
   readonly closed: Promise<void>;
@@ -118,6 +130,9 @@ class NodeProcess implements OwnNode {
 
   constructor(child: ChildProcess, { logger, signal: _, ...options }: EmbeddedOptions) {
     this.#child = child;
+    // A process that could not be spawned may have no `stdio`.
+    const [requests, events] = (child.stdio?.slice(LINK_FDS.requests) ?? []) as Duplex[];
+    this.link = requests && events && { requests: new Pipe(requests), events: new Pipe(events) };
     this.started = new Promise((resolve) => {
       child.on('message', (message: FromNode) => {
         if (message.kind === 'log') logger[message.level](message.event, message.fields);
@@ -141,7 +156,7 @@ class NodeProcess implements OwnNode {
       this.closed.then(check, check);
     });
     child.stderr?.on('data', (output: Buffer) => process.stderr.write(output));
-    this.#send({ kind: 'start', options, lock: LOCK_FD });
+    this.#send({ kind: 'start', options, lock: LOCK_FD, link: this.link && LINK_FDS });
   }
 
   isMember(): boolean {
@@ -157,7 +172,7 @@ class NodeProcess implements OwnNode {
 
   #onMessage(message: Exclude<FromNode, { kind: 'log' }>, onStarted: () => void): void {
     if (message.kind === 'started') {
-      this.clientEndpoint = message.clientEndpoint;
+      this.endpoints = message.endpoints;
       this.secret = message.secret;
       onStarted();
     } else if (message.kind === 'membership') {

@@ -3,7 +3,12 @@
 import { NO_SECRET } from '../../auth/secret.ts';
 import type { Client } from '../../client/client.ts';
 import { explainClose, trackRevocations } from '../../client/common/closure.ts';
-import { BESIDE_NODE, DEFAULT_SECRET, ON_SERVED } from '../../client/common/internal-options.ts';
+import {
+  BESIDE_NODE,
+  DEFAULT_SECRET,
+  ON_SERVED,
+  PRIVATE_LINK,
+} from '../../client/common/internal-options.ts';
 import type { ClientOptions, LocalOptions } from '../../client/common/options.ts';
 import type { Revocations } from '../../client/common/revocations.ts';
 import { toLocalEndpoint } from '../../util/endpoint.ts';
@@ -29,8 +34,11 @@ export async function connectWhenRunning(
   const node = await starting;
   node.closed.catch(() => {}); // The embedded node reports it, once that exists.
   try {
-    const endpoints = [toLocalEndpoint(node.clientEndpoint, config.listen.host)];
-    return { node, ...(await loading)({ endpoints, secret: node.secret }) };
+    const { client, events } = node.endpoints;
+    const local = [client, events].map((endpoint) => toLocalEndpoint(endpoint, config.listen.host));
+    const link = node.link && { ...node.link, endpoints: [...local, client, events] };
+    const options = { endpoints: local.slice(0, 1), secret: node.secret, [PRIVATE_LINK]: link };
+    return { node, ...(await loading)(options) };
   } catch (error) {
     await node.stop({ isRemoved: false });
     throw error;

@@ -35,6 +35,8 @@ import type { OpenStateMachine } from './open-state-machine.ts';
  */
 const TAIL_BYTES_MAX = 4 << 20;
 
+import type { LinkEnds } from '../../transport/private/pipe.ts';
+
 /** The inputs from which a node is assembled, in either runtime. */
 export type NodeSetup = {
   readonly config: Config;
@@ -44,6 +46,8 @@ export type NodeSetup = {
   readonly space: NodeSpace;
   /** A custom state machine, as a function or a module URL, or null for the built-in database. */
   readonly customStateMachine: OpenStateMachine | URL | null;
+  /** The node's ends of the private link to its application, if it has one. */
+  readonly link?: LinkEnds | undefined;
 };
 
 /** Recovers the log, snapshots and state machine from the data directory, and logs any repairs. */

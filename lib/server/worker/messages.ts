@@ -16,6 +16,7 @@ import type { Index } from '../../raft/types.ts';
 import type { Applied, SnapshotPoint, StateMachine } from '../../storage/state-machine.ts';
 import type { AuthOptions } from '../../transport/authenticator.ts';
 import type { PeerEndpoints } from '../../transport/network.ts';
+import type { LinkEnds } from '../../transport/private/pipe.ts';
 import { assert } from '../../util/assert.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
 import type { DashboardAuth } from '../access/dashboard-auth.ts';
@@ -112,6 +113,8 @@ export type ServeOptions = {
    */
   readonly startedAt: number;
   readonly endpoints: Endpoints;
+  /** Only descriptors can be passed to a thread. The service opens that of the requests. */
+  readonly link: LinkEnds | undefined;
   readonly serviceMetrics: SharedArrayBuffer | null;
   /** The memory of the `SpaceGauges`, or null if the node does not watch its disk space. */
   readonly space: SharedArrayBuffer | null;

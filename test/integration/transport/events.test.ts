@@ -218,8 +218,8 @@ test('the HTTP server closes a connection whose request never completes', async 
   ];
   const closed = partialRequests.map(async (text) => {
     const client = connect(Number(new URL(address).port), '127.0.0.1', () => client.write(text));
-    client.resume();
-    await once(client, 'close');
+    // The close is a reset if the text arrives only after the server's timeout.
+    await once(client.resume(), 'close').catch((error) => t.regex(error.code, /ECONNRESET|EPIPE/));
   });
   const timeout = setTimeout(10_000, 'not closed', { ref: false });
   t.is(await Promise.race([Promise.all(closed).then(() => 'closed'), timeout]), 'closed');

@@ -2,7 +2,7 @@
 import { unpack } from '../protocol/msgpack/decode.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
-import { formatNumber, toJson } from '../protocol/msgpack/to-text.ts';
+import { formatNumber, isPlainJson, toJson } from '../protocol/msgpack/to-text.ts';
 import { toTypedJson } from '../protocol/typed-json/print.ts';
 import { decodeText } from '../util/decode.ts';
 import { readJson } from '../util/json.ts';
@@ -32,7 +32,8 @@ export function formatResult(result: unknown, isTyped: boolean): string {
 export function formatValue(value: unknown, isTyped: boolean): string {
   const bytes = value instanceof Raw ? value.bytes : null;
   if (isTyped) return JSON.stringify(toTypedJson(bytes ?? pack(value)));
-  return formatPlain(bytes === null ? value : (unpack(bytes) as { readonly value: unknown }).value);
+  const decoded = bytes === null ? value : (unpack(bytes) as { readonly value: unknown }).value;
+  return isPlainJson(decoded) ? JSON.stringify(decoded) : formatPlain(decoded);
 }
 
 /** Like `toJson`, but a large integer stays a number, and NaN and the infinities get a tag. */

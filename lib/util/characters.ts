@@ -8,12 +8,14 @@ const HIDDEN =
  */
 const LOOKALIKES = /[\u200c\u200d]|(?! )\p{Zs}/gu;
 const PRINTABLE_ASCII = /^[ -~]*$/;
+const OTHER_THAN_ASCII = /[^ -~]+/g;
 
 /**
  * Replaces control and invisible characters with JSON escapes, so that the text is safe to print.
  */
 export function printable(text: string): string {
-  return PRINTABLE_ASCII.test(text) ? text : text.replace(HIDDEN, unicodeEscape);
+  // `HIDDEN` is slow, and most of a long text is usually ASCII.
+  return text.replace(OTHER_THAN_ASCII, (run) => run.replace(HIDDEN, unicodeEscape));
 }
 
 /**

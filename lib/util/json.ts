@@ -3,8 +3,13 @@ import type { Undecodable } from './decode.ts';
 
 /** The deepest nesting accepted. It keeps the code that walks a value within the stack. */
 const DEPTH_MAX = 1000;
-/** Matches the start of a number that JSON.parse may round, but not a UUID or a hash in a string. */
-const LONG_NUMBER = /(?:^|[:,[\s])-?(?:\d{16}|[\d.]+[eE])/;
+/** Matches a number that may be an integer beyond 2^53. */
+const LONG_NUMBER = /^\d{16}|e/i;
+/** Without an exponent, a float holds every number of up to this many characters. */
+const SHORT_NUMBER_LENGTH = 15;
+const [QUOTE, COLON, OPENING_BRACE, CLOSING_BRACE] = [0x22, 0x3a, 0x7b, 0x7d];
+/** The bit by which the code of a brace differs from that of a square bracket. */
+const BRACKET_TO_BRACE = 0x20;
 const [INT64_MIN, UINT64_MAX] = [-(2n ** 63n), 2n ** 64n - 1n];
 
 /**
@@ -22,41 +27,70 @@ export function readJson(
       ? value
       : parseExactly(context?.source as string, allowsFloatDigits);
   try {
-    checkStructure(text);
-    return { value: JSON.parse(text, LONG_NUMBER.test(text) ? revive : undefined) };
+    const { fieldCount, mayRound } = scan(text);
+    const value = JSON.parse(text, mayRound ? revive : undefined);
+    if (countFields(value) < fieldCount) throw new SyntaxError(describeDuplicate(text));
+    return { value };
   } catch (error) {
     return { problem: unambiguous((error as Error).message) };
   }
 }
 
 /**
- * Rejects what `JSON.parse` accepts: it keeps only the last of two fields with one name, rounds
- * numbers, and would build a million levels. Other syntax errors are left to it.
+ * Counts the fields of all objects, and says whether `JSON.parse` may round an integer.
+ *
+ * @throws {RangeError} for what `JSON.parse` accepts: it rounds floats, and would build a million levels.
  */
-function checkStructure(text: string): void {
-  /** The names of each open array or object. */
-  const levels: (Set<string> | null)[] = [];
-  let lastString = '';
+function scan(text: string): { readonly fieldCount: number; readonly mayRound: boolean } {
+  let [depth, fieldCount, mayRound] = [0, 0, false];
   for (let at = 0; at < text.length; at++) {
-    const char = text[at] as string;
-    if (char >= '0' && char <= '9') at = checkNumber(text, at) - 1;
-    else if (char === '"') {
-      const end = findStringEnd(text, at) ?? text.length;
-      lastString = text.slice(at, end);
-      at = end - 1;
-    } else if (char === ':' && lastString !== '') {
-      const name = lastString.includes('\\') ? JSON.stringify(JSON.parse(lastString)) : lastString;
-      if (levels.at(-1)?.has(name)) {
-        const line = text.slice(0, at).split('\n').length;
-        throw new SyntaxError(`duplicate field ${name} (line ${line}); remove one of the two`);
-      }
-      levels.at(-1)?.add(name);
-      lastString = '';
-    } else if (char === ']' || char === '}') levels.pop();
-    else if (char === '[' || char === '{') levels.push(char === '{' ? new Set() : null);
-    if (levels.length > DEPTH_MAX)
+    const code = text.charCodeAt(at);
+    if (code === QUOTE) at = (findStringEnd(text, at) ?? text.length) - 1;
+    else if (code === COLON) fieldCount++;
+    else if (isDigit(code)) {
+      const start = at;
+      while (isDigit(text.charCodeAt(at + 1)) || text[at + 1] === '.') at++;
+      if (at - start < SHORT_NUMBER_LENGTH && text[at + 1] !== 'e' && text[at + 1] !== 'E')
+        continue;
+      at = Math.max(at, checkNumber(text, start) - 1);
+      mayRound ||= LONG_NUMBER.test(text.slice(start, at + 1));
+    } else if ((code | BRACKET_TO_BRACE) === CLOSING_BRACE) depth--;
+    else if ((code | BRACKET_TO_BRACE) === OPENING_BRACE && ++depth > DEPTH_MAX)
       throw new RangeError(`arrays and objects are nested more than ${DEPTH_MAX} levels deep`);
   }
+  return { fieldCount, mayRound };
+}
+
+function isDigit(code: number): boolean {
+  return code >= 0x30 && code <= 0x39;
+}
+
+function countFields(value: unknown): number {
+  if (typeof value !== 'object' || value === null) return 0;
+  const parts: unknown[] = Array.isArray(value) ? value : Object.values(value);
+  let count = parts === value ? 0 : parts.length;
+  for (const part of parts) count += countFields(part);
+  return count;
+}
+
+/** Names the first field of valid JSON that its object already has. `JSON.parse` keeps only the last. */
+function describeDuplicate(text: string): string {
+  const levels: Set<string>[] = [];
+  let [at, lastString] = [0, ''];
+  for (; at < text.length; at++) {
+    if (text[at] === '{') levels.push(new Set());
+    else if (text[at] === '}') levels.pop();
+    else if (text[at] === '"') {
+      lastString = text.slice(at, findStringEnd(text, at) as number);
+      at += lastString.length - 1;
+    } else if (text[at] === ':') {
+      lastString = JSON.stringify(JSON.parse(lastString));
+      if (levels.at(-1)?.has(lastString)) break;
+      levels.at(-1)?.add(lastString);
+    }
+  }
+  const line = text.slice(0, at).split('\n').length;
+  return `duplicate field ${lastString} (line ${line}); remove one of the two`;
 }
 
 const UNSIGNED_NUMBER = /\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
@@ -73,7 +107,7 @@ function checkNumber(text: string, start: number): number {
   UNSIGNED_NUMBER.lastIndex = start;
   const literal = UNSIGNED_NUMBER.exec(text)?.[0] as string;
   const end = start + literal.length;
-  if ((literal.length < 16 && !/e/i.test(literal)) || INTEGER.test(literal)) return end;
+  if (INTEGER.test(literal)) return end;
   const number = Number(literal);
   if (`${number}` === literal || !Number.isFinite(number)) return end;
   const digits = significantDigits(literal);
@@ -94,9 +128,10 @@ function significantDigits(literal: string): string {
  * regular expression would overflow its backtracking stack on a string of several megabytes.
  */
 export function findStringEnd(text: string, start: number): number | null {
-  for (let at = start + 1; at < text.length; at++) {
-    if (text[at] === '"') return at + 1;
-    if (text[at] === '\\') at++;
+  for (let at = text.indexOf('"', start + 1); at >= 0; at = text.indexOf('"', at + 1)) {
+    let backslashes = 0;
+    while (text[at - backslashes - 1] === '\\') backslashes++;
+    if (backslashes % 2 === 0) return at + 1;
   }
   return null;
 }

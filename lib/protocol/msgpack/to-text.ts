@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { printable } from '../../util/characters.ts';
 import { StoredValue } from '../client/stored-value.ts';
 import { toTypedJson } from '../typed-json/print.ts';
+import { isObject } from './decode.ts';
 import { Raw } from './raw.ts';
 import { exactTime } from './timestamp.ts';
 
@@ -11,11 +12,12 @@ import { exactTime } from './timestamp.ts';
  * is written as typed JSON, which is lossless.
  */
 export function toJson(value: unknown): string {
-  return printable(JSON.stringify(value, jsonReplacer) ?? 'null');
+  return printable(JSON.stringify(value, isPlainJson(value) ? undefined : jsonReplacer) ?? 'null');
 }
 
 /** Formats a value for display. It is like `toJson`, but never puts a number in quotes. */
 export function toText(value: unknown): string {
+  if (isPlainJson(value)) return printable(JSON.stringify(value));
   let hasMarkedNumber = false;
   const json = JSON.stringify(value, function (this: unknown, name, part) {
     const text = Object.is(part, -0) ? '-0' : jsonReplacer.call(this, name, part);
@@ -25,6 +27,19 @@ export function toText(value: unknown): string {
   });
   const unmarked = hasMarkedNumber ? json.replace(MARKED_NUMBERS, '$1') : json;
   return printable(unmarked ?? 'null');
+}
+
+/** Deeper values take the slow path, which also reports a cycle. */
+const PLAIN_DEPTH_MAX = 64;
+
+/** Returns whether `JSON.stringify` writes a value exactly. It is several times faster without a replacer. */
+export function isPlainJson(value: unknown, depth = 0): boolean {
+  if (typeof value === 'number') return Math.abs(value) < 2 ** 53 && !Object.is(value, -0);
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true;
+  const parts = Array.isArray(value) ? value : isObject(value) && Object.values(value);
+  if (!parts || depth === PLAIN_DEPTH_MAX) return false;
+  for (const part of parts) if (!isPlainJson(part, depth + 1)) return false;
+  return true;
 }
 
 /** Formats a finite number so that a reader in any language gets the same one. */

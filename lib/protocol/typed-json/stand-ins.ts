@@ -19,9 +19,10 @@ export function findStandIn(json: unknown, path: string): string | null {
 }
 
 function find(json: unknown): string | null {
+  if (typeof json !== 'object') return null;
   if (Array.isArray(json)) {
-    for (const [i, item] of json.entries()) {
-      const found = find(item);
+    for (let i = 0; i < json.length; i++) {
+      const found = find(json[i]);
       if (found !== null) return `[${i}]${found}`;
     }
   }

@@ -257,6 +257,12 @@ test('readJson accepts a name that recurs in another object or inside a string',
   t.deepEqual(readJson(JSON.stringify(value)), { value });
 });
 
+test('readJson finds a duplicate field behind escapes, and one whose first value has fields', (t) => {
+  const problem = 'duplicate field "a" (line 2); remove one of the two';
+  for (const first of ['"\\\\"', '"\\\\\\":{"', '{"b": [{"a": 1}]}', '1e3'])
+    t.deepEqual(readJson(`[{"a": 0}, {"a": ${first},\n"\\u0061": 2}]`), { problem }, first);
+});
+
 test('readJson parses large integers exactly', (t) => {
   const value = [
     9007199254740991,

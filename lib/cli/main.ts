@@ -10,12 +10,18 @@ import { interceptSignals } from './signals.ts';
 const ENDS_WITH_READER: ReadonlySet<string> = new Set(
   'bench events gateway log node queues replay start subscribe watch work'.split(' '),
 );
+const NO_DECODER = 'MSGPACKR_NATIVE_ACCELERATION_DISABLED';
 
 const name = process.argv[2] ?? '';
 interceptSignals(name);
 cacheCompiledCode();
+// A short command would spend longer on loading msgpackr's native decoder than it saves.
+const skipsDecoder =
+  !ENDS_WITH_READER.has(name) && name !== 'client' && !(NO_DECODER in process.env);
+if (skipsDecoder) process.env[NO_DECODER] = 'true';
 // A static import would be loaded before the calls above.
 const { runCommand } = await import('./run-command.ts');
+if (skipsDecoder) delete process.env[NO_DECODER];
 
 let exitCode: number | undefined;
 process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {

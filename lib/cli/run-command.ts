@@ -57,10 +57,15 @@ async function dispatch(argv: readonly string[]): Promise<number> {
       if (chosen === command) addOptions(command, subcommand, argv);
     });
   };
-  COMMANDS.forEach(add);
-  addHelpCommand(program);
-  program.commandsGroup(REQUESTS);
-  [...REQUEST_COMMANDS, raw].forEach(add);
+  // Only the help and the suggestion for an unknown name need the other commands.
+  const named = [...COMMANDS, ...REQUEST_COMMANDS].find(({ name }) => name === first);
+  if (named) add(named);
+  else {
+    COMMANDS.forEach(add);
+    addHelpCommand(program);
+    program.commandsGroup(REQUESTS);
+    [...REQUEST_COMMANDS, raw].forEach(add);
+  }
   const isRaw = first.trimStart().startsWith('{');
   await program.parseAsync(isRaw ? argv.with(0, raw.name) : argv, { from: 'user' });
   return exitCode;

@@ -1,10 +1,9 @@
-import { crc32 } from 'node:zlib';
 import { ViewCache } from './view-cache.ts';
 
 /** Returns the CRC-32 of `bytes`, continuing from the checksum `seed`. */
 export function checksum(bytes: Uint8Array, seed = 0): number {
   return bytes.length > LOOP_BYTES_MAX
-    ? crc32(bytes, seed)
+    ? loadZlib().crc32(bytes, seed)
     : sumInLoop(bytes, 0, bytes.length, seed);
 }
 
@@ -15,7 +14,7 @@ const VIEWS = new ViewCache();
 /** Returns the CRC-32 of a byte range, which ends with `bytes` at the latest. */
 export function checksumRange(bytes: Uint8Array, start: number, end: number): number {
   const last = Math.min(end, bytes.length);
-  if (last - start > LOOP_BYTES_MAX) return crc32(VIEWS.get(bytes, start, last));
+  if (last - start > LOOP_BYTES_MAX) return loadZlib().crc32(VIEWS.get(bytes, start, last));
   return sumInLoop(bytes, start, last, 0);
 }
 
@@ -53,4 +52,12 @@ function multiply(a: number, b: number): number {
     term = (term >>> 1) ^ (POLYNOMIAL & -(term & 1));
   }
   return product;
+}
+
+let zlib: typeof import('node:zlib') | undefined;
+
+/** A command that handles only short values starts faster without this module. */
+function loadZlib(): NonNullable<typeof zlib> {
+  zlib ??= process.getBuiltinModule('node:zlib');
+  return zlib;
 }

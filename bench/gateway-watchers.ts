@@ -6,15 +6,8 @@ import type { Harness } from '../lib/cli/bench/harness.ts';
 import { readCpuMicros } from '../lib/cli/bench/host-info.ts';
 import { median, quartiles, round3 } from '../lib/cli/bench/stats.ts';
 import { createTable } from '../lib/cli/bench/table.ts';
+import type { GatewayProcess } from './gateway-process.ts';
 import { runRounds } from './slices.ts';
-
-export type WatchedGateway = {
-  readonly system: string;
-  readonly url: string;
-  readonly secret: string;
-  readonly pid: number | undefined;
-  readonly crashed: Promise<never>;
-};
 
 const WATCHERS = 200;
 const KEY = 'bench/watched';
@@ -34,7 +27,7 @@ const TABLE = createTable('system', 'gateway_ms');
 /** Prints the median of each gateway, and the ratio of the first one to it with its quartiles. */
 export async function compareWatchers(
   harness: Harness,
-  gateways: readonly WatchedGateway[],
+  gateways: readonly GatewayProcess[],
 ): Promise<void> {
   const subjects = [];
   for (const gateway of gateways) {
@@ -64,7 +57,7 @@ export async function compareWatchers(
   for (const stream of subjects.flatMap(({ streams }) => streams)) stream.destroy();
 }
 
-async function openWatch({ url, secret }: WatchedGateway): Promise<IncomingMessage> {
+async function openWatch({ url, secret }: GatewayProcess): Promise<IncomingMessage> {
   const options = { headers: { Authorization: `Bearer ${secret}` }, agent: false };
   const [response] = await once(get(`${url}/v1/watch?prefix=${KEY}`, options), 'response');
   if (response.statusCode !== 200)
@@ -74,7 +67,7 @@ async function openWatch({ url, secret }: WatchedGateway): Promise<IncomingMessa
 
 /** Returns the gateway's CPU time in ms, from before the put until every watcher has the change. */
 async function measureChange(
-  { url, secret, pid }: WatchedGateway,
+  { url, secret, pid }: GatewayProcess,
   streams: readonly IncomingMessage[],
   value: unknown,
 ): Promise<number> {

@@ -4,6 +4,8 @@ import { BenchError } from '../lib/cli/bench/errors.ts';
 import type { Harness } from '../lib/cli/bench/harness.ts';
 import type { Slice } from './slices.ts';
 
+const EXIT_TIMEOUT_MS = 2_000;
+
 export type HostSlice = { readonly load: string; readonly seconds: number };
 
 /** An application in a process of its own, which runs loads on request. */
@@ -26,8 +28,11 @@ export async function startHost<Features extends object>(
   const host = fork(program, [JSON.stringify(backend)]);
   const exited = once(host, 'exit');
   const close = async (): Promise<void> => {
-    host.kill('SIGKILL');
+    // The program gets the chance to stop its own children.
+    if (host.connected) host.disconnect();
+    const timer = setTimeout(() => host.kill('SIGKILL'), EXIT_TIMEOUT_MS);
     await exited;
+    clearTimeout(timer);
   };
   harness.use({ close });
   const receive = async <Message>(): Promise<Message> => {

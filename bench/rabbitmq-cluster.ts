@@ -16,7 +16,10 @@ export function findRabbitMq(): string | undefined {
 }
 
 /** Starts a RabbitMQ cluster on free loopback ports. Its quorum queues sync on a majority. */
-export async function startRabbitMq(harness: Harness, program: string): Promise<QueueSystem> {
+export async function startBrokers(
+  harness: Harness,
+  program: string,
+): Promise<{ readonly url: string; readonly pids: QueueSystem['pids'] }> {
   const { nodes } = harness.options;
   const members = await createMembers(program, nodes, join(harness.directory, 'rabbitmq'));
   const brokers = members.slice(0, nodes);
@@ -25,13 +28,19 @@ export async function startRabbitMq(harness: Harness, program: string): Promise<
   // A queue is led by the node that declares it, so any node will do once all have started.
   const isLeader = async (): Promise<boolean> => brokers.every(hasStarted);
   const cluster = harness.use(new ExternalCluster({ name: 'rabbitmq', isLeader }, members));
-  const connection = await connect(await cluster.leaderEndpoint(), { noDelay: true });
+  return { url: await cluster.leaderEndpoint(), pids: brokers.map(({ id }) => cluster.pid(id)) };
+}
+
+/** Starts the brokers, and connects this process to them. */
+export async function startRabbitMq(harness: Harness, program: string): Promise<QueueSystem> {
+  const { url, pids } = await startBrokers(harness, program);
+  const connection = await connect(url, { noDelay: true });
   // A load reports the failure of its own requests.
   harness.use(connection.on('error', () => {}));
   return {
     system: 'rabbitmq',
-    pids: brokers.map(({ id }) => cluster.pid(id)),
-    open: (name) => openQueue(connection, name, nodes),
+    pids,
+    open: (name) => openQueue(connection, name, harness.options.nodes),
   };
 }
 

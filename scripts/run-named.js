@@ -43,6 +43,7 @@ const COMMANDS = {
     defrag: node('dist/bench/defrag.js'),
     embedded: node('dist/bench/embedded.js'),
     everyday: node('dist/bench/everyday/main.js'),
+    features: node('dist/bench/features/main.js'),
     fleet: node('dist/bench/fleet.js'),
     gateway: node('dist/bench/gateway.js'),
     heavy: node('dist/bench/heavy.js'),

@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { basename, join } from 'node:path';
 import test from 'ava';
 import { FIGURES } from '../../../bench/capacity/steps.ts';
+import { FEATURES } from '../../../bench/features/loads.ts';
 import { testWithNamespaces } from '../../e2e/conditions/packet-test.ts';
 import { testOnLinux } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -129,6 +130,33 @@ test('the channels benchmark measures an embedded node and the subscribers of th
     ['send:2', 'spread:20', 'leave:9', 'fanout:3'],
   );
 });
+
+/** The features that each way of using raftmq lacks. */
+const MISSING_FEATURES: Readonly<Record<string, readonly string[]>> = {
+  embedded: [],
+  cluster: [],
+  gateway: ['lock'],
+  pipe: ['lock', 'result'],
+  command: ['delete', 'ttl', 'txn', 'watch', 'job', 'result', 'message'],
+};
+
+for (const [stage, missing] of Object.entries(MISSING_FEATURES)) {
+  test(`the features benchmark times every feature of the stage ${stage}, and prints a table`, (t) => {
+    const argv = `--through ${stage} --sizes 100 --outstanding 2 --rounds 1 --no-peers --json`;
+    const flags = [...argv.split(' '), '--data', temporaryDirectory(t)];
+    const { status, stdout, stderr } = runBenchScript('features/main', ...flags);
+    t.is(status, 0, stderr);
+    const cells = stdout
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line));
+    t.deepEqual(
+      cells.filter(({ ops_per_s }) => ops_per_s > 0).map(({ feature }) => feature),
+      Object.keys(FEATURES).filter((name) => !missing.includes(name)),
+    );
+    t.regex(stderr, /^\| Put \| {2}\| \([\d,.]+\) \|$/m);
+  });
+}
 
 test('the cost benchmark rejects an unknown operation in --ops', (t) => {
   const { status, stderr } = runBenchScript('cost', '--ops', 'put,scan');

@@ -18,12 +18,8 @@ import { attempt } from '../util/attempt.ts';
 const TOMBSTONE = '#   raftmq keys remove has revoked this key.\n';
 
 export function removeKeyFile(path: string): void {
-  let file: number;
-  try {
-    file = openSync(path, 'r+');
-  } catch {
-    return rmSync(path); // A read-only file can still be deleted.
-  }
+  const file = attempt(() => openSync(path, 'r+'));
+  if (file === null) return rmSync(path); // A read-only file can still be deleted.
   try {
     rmSync(path);
     // A file with another name, such as the target of a link, is not ours to change.

@@ -4,7 +4,7 @@ import { isQueueName } from './client/queue-operations.ts';
 import { pack } from './msgpack/encode.ts';
 import { readHeader } from './msgpack/header.ts';
 import { ListWriter, listHeader, MapWriter } from './msgpack/map-writer.ts';
-import { type Field, findField, scanArray, scanFields } from './msgpack/scan.ts';
+import { findField, readUintField, scanArray, scanFields } from './msgpack/scan.ts';
 import { Span } from './msgpack/span.ts';
 
 export const CHANNEL_SEND = 'channel.send';
@@ -76,27 +76,23 @@ export function decodeChannelEvent(body: Uint8Array): ChannelEvent | null {
   const header = values && readHeader(values.source, values.start);
   if (header && header.type !== 'array') return null;
   const event = {
-    node: readUint(fields, 'node'),
-    boot: readUint(fields, 'boot'),
-    seq: readUint(fields, 'seq'),
-    after: readUint(fields, 'after'),
+    node: readUintField(fields, 'node'),
+    boot: readUintField(fields, 'boot'),
+    seq: readUintField(fields, 'seq'),
+    after: readUintField(fields, 'after'),
     values,
     count: header?.length ?? 0,
-    sender: readUint(fields, 'sender'),
-    number: readUint(fields, 'number'),
-    moved: readUint(fields, 'moved'),
-    drops: readUint(fields, 'drops'),
-    history: readUint(fields, 'history'),
+    sender: readUintField(fields, 'sender'),
+    number: readUintField(fields, 'number'),
+    moved: readUintField(fields, 'moved'),
+    drops: readUintField(fields, 'drops'),
+    history: readUintField(fields, 'history'),
     peers: findField(fields, 'peers') ?? null,
-    present: readUint(fields, 'present'),
+    present: readUintField(fields, 'present'),
   };
   const isComplete =
     event.node !== null && event.boot !== null && event.seq !== null && event.after !== null;
   return isComplete ? (event as ChannelEvent) : null;
-}
-
-function readUint(fields: readonly Field[], name: string): number | null {
-  return findField(fields, name)?.readUint() ?? null;
 }
 
 /** The consecutive values of a request that go to one channel. */

@@ -1,3 +1,5 @@
+import { attempt } from './attempt.ts';
+
 /** Returns the milliseconds by which the clocks of a time zone are ahead of UTC at a time. */
 export type OffsetReader = (timeMs: number) => number;
 
@@ -22,12 +24,7 @@ export function findTimeZone(timeZone: string): OffsetReader | null {
 function findIanaZone(timeZone: string): OffsetReader | null {
   const read: OffsetReader = (timeMs) =>
     new Temporal.ZonedDateTime(BigInt(timeMs) * 1_000_000n, timeZone).offsetNanoseconds / 1e6;
-  try {
-    read(0);
-    return read;
-  } catch {
-    return null;
-  }
+  return attempt(() => read(0)) === null ? null : read;
 }
 
 /**
@@ -35,12 +32,9 @@ function findIanaZone(timeZone: string): OffsetReader | null {
  * rejects. The first formatter of a process takes several megabytes, so no other zone creates one.
  */
 function findIcuZone(timeZone: string): OffsetReader | null {
-  try {
-    const format = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
-    return (timeMs) => parseOffset(format.format(timeMs));
-  } catch {
-    return null;
-  }
+  const options = { timeZone, timeZoneName: 'longOffset' } as const;
+  const format = attempt(() => new Intl.DateTimeFormat('en', options));
+  return format && ((timeMs) => parseOffset(format.format(timeMs)));
 }
 
 /** Parses the end of a text such as `GMT+05:45`. A plain `GMT` is an offset of zero. */

@@ -1,5 +1,6 @@
 import { constants, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
+import { attempt } from '../../util/attempt.ts';
 import { sanitize } from '../terminal.ts';
 
 /** The limit on output that is queued for a full disk or a slow reader. */
@@ -58,11 +59,7 @@ export class LineOutput {
    */
   writeFooter(text: string): number {
     if (this.#queue.length > 0) return 0;
-    try {
-      return writeSync(this.#fd, text);
-    } catch {
-      return 0; // The terminal is paused or has hung up.
-    }
+    return attempt(() => writeSync(this.#fd, text)) ?? 0; // The terminal may be paused, or have hung up.
   }
 
   write(text: string): void {
@@ -139,9 +136,6 @@ function openStdout(): number {
   const { fd } = process.stdout;
   if (!isatty(fd)) return fd;
   const terminal = process.platform === 'linux' ? `/proc/self/fd/${fd}` : '/dev/tty';
-  try {
-    return openSync(terminal, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
-  } catch {
-    return fd; // For example, the terminal belongs to another user.
-  }
+  const flags = constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
+  return attempt(() => openSync(terminal, flags)) ?? fd; // It may belong to another user.
 }

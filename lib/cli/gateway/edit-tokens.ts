@@ -22,6 +22,7 @@ import {
   type TokenEntry,
 } from '../../gateway/access/token-file.ts';
 import { syncDirectory } from '../../storage/fs/node-disk.ts';
+import { attempt } from '../../util/attempt.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 
 const LOCK_WAIT_MS = 5000;
@@ -95,12 +96,8 @@ function writeEdited(fd: number, path: string, edit: Edit): Buffer {
  * it valid between the steps, and reserve the disk space. Returns false if it is missing or read-only.
  */
 function tryOverwrite(path: string, content: Buffer): boolean {
-  let fd: number;
-  try {
-    fd = openSync(path, 'r+');
-  } catch {
-    return false;
-  }
+  const fd = attempt(() => openSync(path, 'r+'));
+  if (fd === null) return false;
   try {
     let { size } = fstatSync(fd);
     // The last step always changes the size, because the time of a file is too coarse to show it.

@@ -56,11 +56,7 @@ export function hasVariable(pid: number, assignment: string): boolean {
 }
 
 export function signalIfPossible(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(pid, signal);
-  } catch {
-    // The process has exited, or belongs to another user.
-  }
+  attempt(() => process.kill(pid, signal)); // It may have exited, or belong to another user.
 }
 
 /** Signals the processes that `find` selects, and returns them. They are paused first, so that none escapes by forking. */

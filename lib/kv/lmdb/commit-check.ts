@@ -5,6 +5,7 @@ import {
   isFull,
   noSpaceError,
 } from '../../storage/space/volume.ts';
+import { attempt } from '../../util/attempt.ts';
 import { readInto, readMetaPage } from './file-checks.ts';
 import {
   freeRuns,
@@ -69,12 +70,8 @@ export class CommitCheck {
   onFailure(error: unknown): void {
     if (!(error instanceof Error && error.message.includes('Attempting to write page'))) return;
     this.#failedBytes = this.#bytes;
-    try {
-      // In a worker thread, `process.stderr` would write later.
-      writeSync(STANDARD_ERROR, '\n');
-    } catch {
-      // Standard error is closed, or is on the full disk. The message was then lost too.
-    }
+    // In a worker thread, `process.stderr` would write later. If this fails, the message was lost too.
+    attempt(() => writeSync(STANDARD_ERROR, '\n'));
   }
 
   #mayFit({ freeBytes }: FreeSpace): boolean {

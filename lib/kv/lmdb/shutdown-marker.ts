@@ -5,6 +5,7 @@ import type { Disk } from '../../storage/fs/disk.ts';
 import { overwriteFile, readFile, replaceFile } from '../../storage/fs/files.ts';
 import { readOnlyDisk, removeFile } from '../../storage/fs/node-disk.ts';
 import { isNoSpaceError } from '../../storage/space/volume.ts';
+import { attempt } from '../../util/attempt.ts';
 
 /** Records the format of the database file and how it was last closed. */
 export type ShutdownMarker = {
@@ -71,13 +72,7 @@ const OLDER_FORMATS: readonly unknown[] = [2, 3, 4];
 export const FORMAT = 5;
 
 function parseMarker(text: string): ShutdownMarker | null {
-  let marker: unknown;
-  try {
-    marker = JSON.parse(text);
-  } catch {
-    // Invalid JSON is treated like any other invalid marker.
-    return null;
-  }
+  const marker = attempt<unknown>(() => JSON.parse(text));
   if (typeof marker !== 'object' || marker === null) return null;
   const { boot, mount } = marker as Record<string, unknown>;
   // In `stamp.json`, the real marker is nested under `now`, inside one marker per older format.

@@ -3,7 +3,13 @@ import type { Inlined } from '../../util/inlined.ts';
 import { isObject, unpackMap } from '../msgpack/decode.ts';
 import { packExact, packPortable } from '../msgpack/encode.ts';
 import type { Raw } from '../msgpack/raw.ts';
-import { type Field, findField, NAME_BYTES_MAX, scanFields } from '../msgpack/scan.ts';
+import {
+  type Field,
+  findField,
+  NAME_BYTES_MAX,
+  readUintField,
+  scanFields,
+} from '../msgpack/scan.ts';
 import { Span } from '../msgpack/span.ts';
 import { asBuffer, MESSAGE_DEPTH_MAX, valueEnd } from '../msgpack/walk.ts';
 import { quote } from '../quote.ts';
@@ -259,10 +265,6 @@ function parseRequestId(fields: readonly Field[]): RequestId | null {
 /** Returns false for a field that is omitted or nil. */
 function isPresent(fields: readonly Field[], name: string): boolean {
   return findField(fields, name)?.isNil === false;
-}
-
-function readUintField(fields: readonly Field[], name: string): number | null {
-  return findField(fields, name)?.readUint() ?? null;
 }
 
 /** Encodes a reply. Raw values are embedded unchanged at any depth. */

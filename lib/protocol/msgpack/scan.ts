@@ -57,6 +57,10 @@ export function findField(fields: readonly Field[], name: string): Span | undefi
   return undefined;
 }
 
+export function readUintField(fields: readonly Field[], name: string): number | null {
+  return findField(fields, name)?.readUint() ?? null;
+}
+
 /** Like `scanFields`, but returns views of the values by name. */
 export function scanMap(bytes: Uint8Array, depthMax = DEPTH_MAX): Map<string, Raw> | string {
   const fields = scanFields(Span.of(bytes), depthMax);

@@ -1,3 +1,4 @@
+import { attempt } from '../../util/attempt.ts';
 import { isObject } from '../msgpack/decode.ts';
 import { fromTypedJson } from './parse.ts';
 
@@ -41,10 +42,5 @@ function find(json: unknown): string | null {
 function isTag(json: Readonly<Record<string, unknown>>): boolean {
   // The entries of a map are plain JSON too, so they need not be valid typed JSON.
   if ('$map' in json) return Array.isArray(json['$map']) && json['$map'].every(Array.isArray);
-  try {
-    fromTypedJson(json);
-    return true;
-  } catch {
-    return false;
-  }
+  return attempt(() => fromTypedJson(json)) !== null;
 }

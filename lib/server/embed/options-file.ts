@@ -92,11 +92,8 @@ export function announceCredentials(path: string, options: EmbeddedOptions): () 
   const { serverKey: _, secretId: __, ...endpoints } = previous;
   const next = { ...endpoints, ...access };
   const write = (record: object): void => {
-    try {
-      closeSync(writeRecord(path, ENDPOINTS_FILE, record));
-    } catch {
-      // The node writes the same file, and reports the error.
-    }
+    // The node writes the same file, and reports any error.
+    attempt(() => closeSync(writeRecord(path, ENDPOINTS_FILE, record)));
   };
   // The start fails without its key, and the calls of other processes must not fail with it.
   const { keys } = access.credentials;

@@ -2,6 +2,7 @@ import { findOperation, OPERATIONS, type OperationSpec } from '../../protocol/cl
 import { type ErrorReply, errorReply, type Request } from '../../protocol/client/request.ts';
 import { quote } from '../../protocol/quote.ts';
 import type { StateMachine } from '../../storage/state-machine.ts';
+import { attempt } from '../../util/attempt.ts';
 import { ConfigError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
 
@@ -61,9 +62,5 @@ export function routeOf(
   stateMachine: Pick<StateMachine, 'route'>,
   op: string,
 ): 'write' | 'read' | null {
-  try {
-    return stateMachine.route(op);
-  } catch {
-    return null;
-  }
+  return attempt(() => stateMachine.route(op));
 }

@@ -3,7 +3,7 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { StorageError } from '../../util/errors.ts';
 import type { Disk } from '../fs/disk.ts';
-import { fileId, realDisk, storageError } from '../fs/node-disk.ts';
+import { fileId, realDisk, withStorageErrorSync } from '../fs/node-disk.ts';
 import { segmentId } from '../wal/segment.ts';
 import { IDENTITY_FILE } from './identity.ts';
 import { LOCK_FILE } from './lock.ts';
@@ -129,9 +129,5 @@ function fingerprint(stats: Parameters<typeof fileId>[0]): string {
 }
 
 function readFingerprint(path: string): string {
-  try {
-    return fingerprint(statSync(path, { bigint: true }));
-  } catch (error) {
-    throw storageError('inspect', path, error);
-  }
+  return withStorageErrorSync('inspect', path, () => fingerprint(statSync(path, { bigint: true })));
 }

@@ -138,17 +138,10 @@ const openFd = promisify<string, string, number, number>(fs.open);
 
 async function openFile(path: string, name: string, flags: string): Promise<DiskFile> {
   const fd = await retryOnFdLimit('open', path, () => openFd(path, flags, FILE_MODE));
-  const wrapErrors = <T>(action: string, work: () => T): T => {
-    try {
-      return work();
-    } catch (error) {
-      throw storageError(action, path, error);
-    }
-  };
   let isXfs: boolean | undefined;
   return {
     name,
-    size: async () => wrapErrors('inspect', () => fs.fstatSync(fd).size),
+    size: async () => withStorageErrorSync('inspect', path, () => fs.fstatSync(fd).size),
     read: (position, length, scratch) =>
       withStorageError('read', path, readAll(fd, position, length, scratch)),
     write(position, bytes) {
@@ -156,7 +149,7 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
         let written = 0;
         // A write can be partial, for example when the disk is almost full.
         while (written < part.length) {
-          written += wrapErrors('write', () =>
+          written += withStorageErrorSync('write', path, () =>
             fs.writeSync(fd, part, written, part.length - written, position + written),
           );
         }
@@ -165,7 +158,7 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
     },
     // XFS reserves up to the length of a file again, but only for a write beyond its end.
     preventPreallocation: (end) =>
-      wrapErrors('write', () => {
+      withStorageErrorSync('write', path, () => {
         isXfs ??= isOnXfs(path);
         if (isXfs && end > fs.fstatSync(fd).size) fs.ftruncateSync(fd, end);
       }),
@@ -175,8 +168,8 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
       });
       return withStorageError('sync', path, synced);
     },
-    syncBlocking: () => wrapErrors('sync', () => fs.fdatasyncSync(fd)),
-    close: async () => wrapErrors('close', () => fs.closeSync(fd)),
+    syncBlocking: () => withStorageErrorSync('sync', path, () => fs.fdatasyncSync(fd)),
+    close: async () => withStorageErrorSync('close', path, () => fs.closeSync(fd)),
   };
 }
 
@@ -221,6 +214,14 @@ export async function withStorageError<T>(
   }
 }
 
+export function withStorageErrorSync<T>(action: string, path: string, work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    throw storageError(action, path, error);
+  }
+}
+
 /** Converts a system error into a StorageError that names the action, the path and a remedy. */
 export function storageError(action: string, path: string, error: unknown): StorageError {
   if (error instanceof StorageError) return error;
@@ -237,13 +238,9 @@ function findRemedy(code: string, path: string): string {
 }
 
 export function hasNoInodes(path: string): boolean {
-  try {
-    const { files, ffree } = fs.statfsSync(dirname(path));
-    // A file system without a fixed number of inodes reports none at all.
-    return files > 0 && ffree === 0;
-  } catch {
-    return false;
-  }
+  const stats = attempt(() => fs.statfsSync(dirname(path)));
+  // A file system without a fixed number of inodes reports none at all.
+  return stats !== null && stats.files > 0 && stats.ffree === 0;
 }
 
 const DENIED = 'give this user read and write permission, or run as the owner';

@@ -15,9 +15,15 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
 import { acquireLock, LOCK_FILE, lockHolder, releaseLock } from '../../storage/data-dir/lock.ts';
-import { realDisk, storageError, syncDirectory } from '../../storage/fs/node-disk.ts';
+import {
+  realDisk,
+  storageError,
+  syncDirectory,
+  withStorageErrorSync,
+} from '../../storage/fs/node-disk.ts';
 import { type SnapshotSource, writeSnapshot } from '../../storage/snapshot/content.ts';
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
+import { attempt } from '../../util/attempt.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
 import { hideDirectory } from '../../util/git-ignore.ts';
@@ -107,11 +113,7 @@ export class BackupFile implements Disposable {
     } catch {
       checkNotExists(this.#path);
       // The file system has no hard links.
-      try {
-        renameSync(written, this.#path);
-      } catch (error) {
-        throw storageError('create', this.#path, error);
-      }
+      withStorageErrorSync('create', this.#path, () => renameSync(written, this.#path));
     }
     await syncDirectory(dirname(this.#path));
   }
@@ -124,29 +126,19 @@ export class BackupFile implements Disposable {
 }
 
 function checkNotExists(path: string): void {
-  try {
-    lstatSync(path);
-  } catch {
-    return; // If the path is unusable, creating the file reports that.
-  }
+  // If the path is unusable, creating the file reports that.
+  if (attempt(() => lstatSync(path)) === null) return;
   throw new StorageError('IO', `${path} already exists: specify another path, or move it away`);
 }
 
 /** Frees the space of runs that were killed. Failures are ignored, since this is only a cleanup. */
 function removeAbandonedWork(parent: string): void {
-  const ignoreErrors = (work: () => void): void => {
-    try {
-      work();
-    } catch {
-      // The directory belongs to another user, or another run has just removed it.
-    }
-  };
-  ignoreErrors(() => {
-    for (const name of readdirSync(parent).filter((name) => WORK_PATTERN.test(name))) {
-      const path = join(parent, name);
-      ignoreErrors(() => isAbandoned(path) && rmSync(path, { recursive: true }));
-    }
-  });
+  const names = attempt(() => readdirSync(parent)) ?? [];
+  for (const name of names.filter((it) => WORK_PATTERN.test(it))) {
+    const path = join(parent, name);
+    // The directory may belong to another user, or another run may have just removed it.
+    attempt(() => isAbandoned(path) && rmSync(path, { recursive: true }));
+  }
 }
 
 function isAbandoned(directory: string): boolean {

@@ -25,9 +25,9 @@ import {
   FILE_MODE,
   makeDirectory,
   realDisk,
-  storageError,
   syncDirectory,
   withStorageError,
+  withStorageErrorSync,
 } from '../../storage/fs/node-disk.ts';
 import { StorageError } from '../../util/errors.ts';
 import { GIT_IGNORE_FILE, hideDirectory } from '../../util/git-ignore.ts';
@@ -144,7 +144,7 @@ function checkNotInUse(root: string): void {
 function listExisting(root: string): readonly string[] {
   if (!existsSync(root)) return [];
   if (!statSync(root).isDirectory()) throw new StorageError('IO', `${root} is not a directory`);
-  return attempt('list', root, () => readdirSync(root));
+  return withStorageErrorSync('list', root, () => readdirSync(root));
 }
 
 /** Creates the directories and their markers. Returns a function that removes what it created. */
@@ -161,11 +161,11 @@ async function markDirectories(roots: readonly string[]): Promise<() => void> {
     // These calls are synchronous, so that no directory stays unmarked for more than an instant.
     for (const root of roots.filter((root) => !hasRestoreMarker(root))) {
       if (!existsSync(root)) {
-        attempt('create', root, () => mkdirSync(root, DIRECTORY_MODE));
+        withStorageErrorSync('create', root, () => mkdirSync(root, DIRECTORY_MODE));
         steps.push(() => removeEmptyDirectories(root, root));
       }
       const marker = join(root, RESTORE_MARKER);
-      attempt('create', marker, () => closeSync(openSync(marker, 'wx', FILE_MODE)));
+      withStorageErrorSync('create', marker, () => closeSync(openSync(marker, 'wx', FILE_MODE)));
       steps.push(() => remove(root, [LOCK_FILE, RESTORE_MARKER]));
       if (!existsSync(join(root, GIT_IGNORE_FILE)))
         steps.push(() => remove(root, [GIT_IGNORE_FILE]));
@@ -189,14 +189,14 @@ async function removeMarkers(roots: readonly string[], origin: number): Promise<
   }
   for (const root of roots) {
     const marker = join(root, RESTORE_MARKER);
-    attempt('rename', marker, () => renameSync(marker, join(root, RESTORE_RECORD)));
+    withStorageErrorSync('rename', marker, () => renameSync(marker, join(root, RESTORE_RECORD)));
   }
   for (const root of roots) await syncDirectory(root);
 }
 
 function remove(root: string, names: readonly string[]): void {
   for (const path of names.map((name) => join(root, name))) {
-    attempt('remove', path, () => rmSync(path, { recursive: true, force: true }));
+    withStorageErrorSync('remove', path, () => rmSync(path, { recursive: true, force: true }));
   }
 }
 
@@ -204,13 +204,5 @@ function remove(root: string, names: readonly string[]): void {
 function removeEmptyDirectories(path: string, topmost: string): void {
   for (; path.length >= topmost.length && readdirSync(path).length === 0; path = dirname(path)) {
     rmdirSync(path);
-  }
-}
-
-function attempt<T>(action: string, path: string, work: () => T): T {
-  try {
-    return work();
-  } catch (error) {
-    throw storageError(action, path, error);
   }
 }

@@ -69,7 +69,8 @@ export class ParkedReads implements ParkedKind<ParkedRead> {
     const route = toRouteKey(requester.client);
     const until = receivedAt + waitMs;
     const read = { requester, route, request, until, cancelTimer: null, reply, onEnd: () => {} };
-    this.#table.park<ParkedRead>(this, read);
+    this.#table.park(this, read);
+    this.#table.startWait<ParkedRead>(this, read);
     this.#byRoute.add(route, read);
     this.#context.pending.markReplied(pending, 0);
     onParked(read);

@@ -43,7 +43,7 @@ export type ParkedKind<Parked extends ParkedRequest = ParkedRequest> = {
  * error below has the outcome `rejected`, and the client library asks again, if necessary elsewhere
  * (lib/client/requests/lifecycle.ts).
  *
- *     pending ─► park ─► waiting ─► endWait ─► unpark ─► pending again, for its reply or its write
+ *     pending ─► park ─► startWait ─► waiting ─► endWait ─► unpark ─► pending again, for its reply or its write
  *
  *     The wait ends because        A take (takes.ts)         A lock or result wait (reads.ts)
  *     its event is applied         is proposed               gets the new result
@@ -84,13 +84,16 @@ export class ParkedTable {
     return getStatus()?.leader ? null : notLeader(this.#context, null);
   }
 
-  /** Starts a wait. The caller has checked `findObstacle` and the limits of the kind. */
-  park<Parked extends ParkedRequest>(kind: ParkedKind<Parked>, parked: Parked): void {
+  /** Counts a request, which must then wait or be unparked. The caller has checked `findObstacle` and the limits of the kind. */
+  park({ usage }: ParkedKind, parked: ParkedRequest): void {
+    usage.count += 1;
+    usage.bytes += parked.request.frame.length;
+  }
+
+  startWait<Parked extends ParkedRequest>(kind: ParkedKind<Parked>, parked: Parked): void {
     const { clock } = this.#context;
     // The copy keeps a parked request from retaining the whole message that it came in.
     parked.request = decodeRequest(copyUnpooled(parked.request.frame), undefined, true) as Request;
-    kind.usage.count += 1;
-    kind.usage.bytes += parked.request.frame.length;
     this.#waitingCount += 1;
     const waitMs = Math.max(0, parked.until - clock.now());
     parked.cancelTimer = clock.after(waitMs, () => kind.onTimeout(parked));

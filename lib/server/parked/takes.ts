@@ -87,17 +87,23 @@ export class ParkedTakes implements ParkedKind<WaitingTake> {
   intercept(admitted: readonly PendingRequest[]): readonly PendingRequest[] {
     if (!isBuiltIn(this.#context.stateMachine) || !admitted.some(isTakeOrPublish)) return admitted;
     const leases = new Map<WaitingLine, Set<number>>();
+    const arrived: (readonly [WaitingLine, WaitingTake])[] = [];
     const others = admitted.filter((pending) => {
       const take = this.#toWaitingTake(pending);
       if (take === null || this.#tryAtOnce(take, pending)) return true;
       const line = this.#park(take, pending);
-      if (line) leases.set(line, (leases.get(line) ?? new Set()).add(take.command.lease));
+      if (!line) return false;
+      leases.set(line, (leases.get(line) ?? new Set()).add(take.command.lease));
+      arrived.push([line, take]);
       return false;
     });
     const incoming = this.#countIncoming(others);
     for (const line of new Set([...leases.keys(), ...incoming.keys()])) {
       others.push(...this.#wake(line, incoming.get(line), leases.get(line)));
     }
+    // A take that came together with its job needs neither a copy nor a timer.
+    for (const [line, take] of arrived)
+      if (line.parked.has(take)) this.#table.startWait(this, take);
     return others;
   }
 
@@ -361,7 +367,7 @@ export class ParkedTakes implements ParkedKind<WaitingTake> {
     // A session has cached the empty result, and would only repeat it.
     const mayWait = take.request.session === null && this.#context.clock.now() < take.until;
     if (!isEmpty || !mayWait) return false;
-    this.#park(take, pending);
+    if (this.#park(take, pending)) this.#table.startWait(this, take);
     return true;
   }
 }

@@ -18,7 +18,7 @@ import {
   type Request,
 } from '../../protocol/client/request.ts';
 import { isReplyEvicted, LOGGED_GET, REPLY_EVICTED } from '../../protocol/client/sessions.ts';
-import { packPortable } from '../../protocol/msgpack/encode.ts';
+import { packReply } from '../../protocol/msgpack/encode.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { KvDatabase } from '../database/database.ts';
@@ -37,12 +37,12 @@ export function cacheReply(
   reply: AnyReply,
 ): void {
   const { replies } = session;
-  const encoded = packPortable(reply);
+  const encoded = packReply(reply);
   if (encoded.length <= LARGE_REPLY_BYTES || !keepsSmallReplies(database)) {
     replies.add(seq, encoded);
     evictOldest(database, session);
   } else if (op === LOGGED_GET && reply.ok) {
-    replies.add(seq, packPortable({ ...reply, value: undefined }));
+    replies.add(seq, packReply({ ...reply, value: undefined }));
     database.sessions.keepDropped(session, seq, encoded);
   } else {
     replies.add(seq, encoded);

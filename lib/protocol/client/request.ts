@@ -1,7 +1,7 @@
 import { RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
 import type { Inlined } from '../../util/inlined.ts';
 import { isObject, unpackMap } from '../msgpack/decode.ts';
-import { packExact, packPortable } from '../msgpack/encode.ts';
+import { packReply, packRequest } from '../msgpack/encode.ts';
 import type { Raw } from '../msgpack/raw.ts';
 import {
   type Field,
@@ -269,7 +269,7 @@ function isPresent(fields: readonly Field[], name: string): boolean {
 
 /** Encodes a reply. Raw values are embedded unchanged at any depth. */
 export function encodeReply(id: RequestId | null, reply: Reply | ErrorReply): Buffer {
-  return packPortable({ id, ...reply });
+  return packReply({ id, ...reply });
 }
 
 /** The optional request fields that select a session and a cluster. `history` is the cluster ID. */
@@ -299,7 +299,7 @@ export function encodeRequest(
   timeoutMs?: number,
   routing: RequestRouting = NO_ROUTING,
 ): Buffer {
-  return packExact({ id, op, timeout: timeoutMs, ...args, ...routing });
+  return packRequest({ id, op, timeout: timeoutMs, ...args, ...routing });
 }
 
 export type DecodedReply = { readonly id: number | null; readonly reply: Reply | ErrorReply };

@@ -1,4 +1,5 @@
-import { appendFast } from './fast-write.ts';
+import { appendFast, packFlat } from './fast-write.ts';
+import { findFieldLoss } from './loss.ts';
 import { encode } from './packr.ts';
 import { ValueValidator } from './validate.ts';
 
@@ -9,6 +10,16 @@ import { ValueValidator } from './validate.ts';
 export function packExact(value: unknown): Buffer {
   const validator = new ValueValidator('exact');
   return encode(validator.validate(value, 0), validator.bytesMax);
+}
+
+/** Like `packExact`, and faster for the plain object of a small request. */
+export function packRequest(fields: Readonly<Record<string, unknown>>): Buffer {
+  return (findFieldLoss(fields) === null && packFlat(fields, false)) || packExact(fields);
+}
+
+/** Like `packPortable`, and faster for the plain object of a small reply. */
+export function packReply(fields: Readonly<Record<string, unknown>>): Buffer {
+  return packFlat(fields, true) ?? packPortable(fields);
 }
 
 /** Like `packExact`, with `name` at the start of the path in an error. The name has under 32 ASCII letters. */

@@ -1,11 +1,14 @@
 /**
- * The writer of the client's put/get fast path and of peer headers. It avoids the fixed cost of
- * validation and msgpackr, and writes the same bytes.
+ * The writer of small requests, replies and peer headers. It avoids the fixed cost of validation and
+ * msgpackr, and writes the same bytes.
  */
+import { Raw } from './raw.ts';
+import { valueEnd } from './walk.ts';
 
 const CHUNK_BYTES = 16 * 1024;
 /** Larger requests go to msgpackr, where the fixed cost of a call no longer matters. */
 const REQUEST_BYTES_MAX = CHUNK_BYTES / 2;
+const FLAT_BYTES_MAX = 2048;
 const HEADER_BYTES_MAX = 3;
 const UINT_BYTES_MAX = 9;
 
@@ -56,6 +59,63 @@ export function packScalars(items: readonly unknown[], spareBytes: number): Buff
   }
   usedBytes = at + spareBytes;
   return chunk.subarray(start, usedBytes);
+}
+
+/**
+ * Returns a small plain object as `packPortable` or else `packExact` would, or null unless it has up to
+ * 15 fields, which are scalars or plain lists of up to 15 scalars.
+ */
+export function packFlat(
+  record: Readonly<Record<string, unknown>>,
+  isPortable: boolean,
+): Buffer | null {
+  const names = Object.keys(record);
+  if (names.length > 15 || !reserve(FLAT_BYTES_MAX)) return null;
+  const [start, limit] = [usedBytes, usedBytes + FLAT_BYTES_MAX];
+  let [at, count] = [start + 1, 0];
+  for (const name of names) {
+    const value = record[name];
+    if (value === undefined) continue;
+    count += 1;
+    at = writeScalar(name, at, limit, isPortable);
+    if (!Array.isArray(value)) at = writeScalar(value, at, limit, isPortable);
+    else if (at < 0 || !isShortList(value, isPortable)) return null;
+    else {
+      chunk[at++] = 0x90 | value.length;
+      for (const item of value) at = writeScalar(item, at, limit, isPortable);
+    }
+    if (at < 0) return null;
+  }
+  chunk[start] = 0x80 | count;
+  usedBytes = at;
+  return chunk.subarray(start, at);
+}
+
+/** A subclass or a further property is a part of a user's value, whose loss the validator reports. */
+function isShortList(items: readonly unknown[], isPortable: boolean): boolean {
+  if (items.length > 15 || Object.getPrototypeOf(items) !== Array.prototype) return false;
+  return isPortable || Object.values(items).length === items.length;
+}
+
+/** Returns the end of the value, or -1 if `at` is, or if the value is of another kind or nears `limit`. */
+function writeScalar(value: unknown, at: number, limit: number, isPortable: boolean): number {
+  const room = limit - at - 2 * UINT_BYTES_MAX;
+  if (at < 0 || room < 0) return -1;
+  if (typeof value === 'string') return 3 * value.length > room ? -1 : writeString(value, at);
+  if (typeof value === 'number') {
+    if (!isPortable || value < 2 ** 32 || !Number.isSafeInteger(value)) return writeUint(value, at);
+    chunk[at] = 0xcb;
+    return chunk.writeDoubleBE(value, at + 1);
+  }
+  if (typeof value === 'boolean' || value === null) {
+    chunk[at] = value === null ? 0xc0 : value ? 0xc3 : 0xc2;
+    return at + 1;
+  }
+  if (!(value instanceof Raw)) return -1;
+  const { bytes } = value;
+  if (bytes.length > room || (!isPortable && valueEnd(bytes, 0) !== bytes.length)) return -1;
+  chunk.set(bytes, at);
+  return at + bytes.length;
 }
 
 /** Makes room in the chunk, or returns false if the message is too large for this writer. */

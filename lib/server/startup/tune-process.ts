@@ -11,6 +11,16 @@ const TUNE_AFTER_MS = 2000;
 const BUFFER_POOL_BYTES = 8192;
 
 /**
+ * These make V8 optimize a function sooner. A lone job passes through 900 functions, most of them once, and
+ * takes four times as long without optimization.
+ */
+const COMPILER_FLAGS = [
+  '--invocation-count-for-maglev=50',
+  '--minimum-invocations-after-ic-update=50',
+  '--invocation-count-for-turbofan=700',
+];
+
+/**
  * Tunes a process that only runs a node. Call it before the node's modules are imported. An
  * application that runs a node on its own thread keeps its own settings.
  */
@@ -18,6 +28,7 @@ export function tuneProcess(): void {
   Buffer.poolSize = BUFFER_POOL_BYTES;
   // V8 rejects precompiled code once these flags have changed, so they wait until the node has loaded.
   setTimeout(tuneCollector, TUNE_AFTER_MS).unref();
+  setTimeout(() => COMPILER_FLAGS.forEach(setFlagsFromString), TUNE_AFTER_MS).unref();
   preloadRxjsBundle();
 }
 

@@ -11,8 +11,11 @@ import {
   type ValueHead,
 } from '../../kv/engine/store.ts';
 import { assert } from '../../util/assert.ts';
+import { bisect } from '../../util/bisect.ts';
 
 export const PAGE_BYTES = 4096;
+/** After this many keys were added or removed without a scan, one sort is cheaper than more splices. */
+const SPLICES_MAX = 256;
 
 /**
  * An in-memory replacement for LMDB that returns the same results in the same order. It is suitable
@@ -78,8 +81,9 @@ export class MemoryTable implements Table {
   readonly #recordUndo: (undo: () => void) => void;
   readonly #reads: ReadBuffer;
   protected readonly values: Map<string, Buffer> = new Map();
-  /** The sorted keys, or null after a key was added or removed. */
-  #sortedKeys: readonly string[] | null = null;
+  /** The sorted keys, or null if the next scan must sort them. */
+  #sortedKeys: string[] | null = null;
+  #splices = 0;
 
   /** @param recordUndo receives, for each write, a function that reverts it. */
   constructor(recordUndo: (undo: () => void) => void, reads: ReadBuffer) {
@@ -124,7 +128,11 @@ export class MemoryTable implements Table {
 
   /** Writes a value, or removes the key if the value is undefined, bypassing the transaction. */
   set(name: string, value: Buffer | undefined): void {
-    if (this.values.has(name) !== (value !== undefined)) this.#sortedKeys = null;
+    if (this.values.has(name) !== (value !== undefined)) {
+      if (++this.#splices > SPLICES_MAX) this.#sortedKeys = null;
+      const keys = this.#sortedKeys;
+      keys?.splice(findKey(keys, name), value ? 0 : 1, ...(value ? [name] : []));
+    }
     if (value === undefined) this.values.delete(name);
     else this.values.set(name, value);
   }
@@ -141,11 +149,16 @@ export class MemoryTable implements Table {
     order?: ScanOrder,
   ): readonly string[] {
     this.#sortedKeys ??= [...this.values.keys()].sort();
-    const low = from === null ? '' : latin1(from);
-    const high = to === null ? null : latin1(to);
-    const names = this.#sortedKeys.filter((name) => name >= low && (high === null || name < high));
+    this.#splices = 0;
+    const keys = this.#sortedKeys;
+    const start = from === null ? 0 : findKey(keys, latin1(from));
+    const names = keys.slice(start, to === null ? keys.length : findKey(keys, latin1(to)));
     return order === 'descending' ? names.reverse() : names;
   }
+}
+
+function findKey(sortedKeys: readonly string[], name: string): number {
+  return bisect(0, sortedKeys.length, (i) => (sortedKeys[i] as string) < name);
 }
 
 function encodeKey(key: Uint8Array): string {

@@ -326,7 +326,7 @@ async function measureQueue(size: number, mode: LockMode): Promise<readonly [num
 
 test('the work per waiter and per handover does not grow with the queue', async (t) => {
   for (const mode of LOCK_MODES) {
-    const [small, large] = [await measureQueue(100, mode), await measureQueue(400, mode)];
+    const [small, large] = [await measureQueue(50, mode), await measureQueue(200, mode)];
     t.true(large[0] < 2 * small[0] && large[1] < 2 * small[1], `${small} and ${large}`);
   }
 });

@@ -3,6 +3,7 @@ import test, { type ExecutionContext } from 'ava';
 import { connect, type Job, type PublishOptions } from '../../../lib/client/client.ts';
 import { testCluster } from '../../../lib/testing/index.ts';
 import { captureOutput } from '../../support/capture-output.ts';
+import { eventually } from '../../support/wait.ts';
 import { collect, createGate, outcomeOf, range, untilCounts } from './queue-fixture.ts';
 
 const QUIET = { onError() {} };
@@ -66,9 +67,11 @@ test('a held job is listed with its group, and idle waits for it', async (t) => 
     { value: 1, state: 'running' },
     { value: 2, state: 'ready', group: 'g', held: true },
   ]);
-  await t.throwsAsync(queue.idle({ timeoutMs: 300 }), {
-    message: /wait for a turn in their groups/,
+  const message = await eventually(async () => {
+    const { message } = await t.throwsAsync<Error>(queue.idle({ timeoutMs: 100 }));
+    return !message.includes('could not be read') && message;
   });
+  t.regex(message, /wait for a turn in their groups/);
   gate.open();
   await queue.idle();
   t.like(await queue.info(), { acknowledged: 3 });

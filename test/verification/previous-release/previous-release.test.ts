@@ -10,8 +10,9 @@ test('the records and the logs reach the cluster version of the previous release
   t.is(Math.max(...LOG_VERSIONS.flat()), recorded);
 });
 
-test('one log of each cluster version has the same results as in the previous release', async (t) => {
+// previous-release.slow.ts runs every recorded log.
+test('a log of its newest version has the same results as in the previous release', async (t) => {
   const build = await loadBuild('.');
-  for (const versions of LOG_VERSIONS)
+  for (const versions of LOG_VERSIONS.slice(-1))
     t.is(compareWithRecord(runLog(build, versions, 1), versions, 1), null);
 });

@@ -23,7 +23,7 @@ const COMMON_POINTS: readonly CoveragePoint[] = [
 ];
 /** The suites that are left out, because other tests run them or their workloads. */
 const OMITTED_SUITES = [
-  // `npm test`, reload.slow.ts and small-disks.slow.ts run these.
+  // The tests of reloads, job fields, short scenarios and small disks run these.
   'reload',
   'timeliness',
   'group-model',

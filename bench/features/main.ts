@@ -6,6 +6,7 @@ import { mkdirSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { integer, integerList, matching, type ValueType } from '../../config/values.ts';
+import { BenchError } from '../../lib/cli/bench/errors.ts';
 import { Harness, removeWorkDirectory } from '../../lib/cli/bench/harness.ts';
 import { median, round3 } from '../../lib/cli/bench/stats.ts';
 import { BENCH } from '../../lib/cli/syntax/bench.ts';
@@ -70,16 +71,23 @@ await runStandalone(
       listPeers: (stage) => (other ? [asPeer(stage, resolve(other))] : noPeers ? [] : stage.peers),
     };
     const cells: Cell[] = [];
+    let isComplete = true;
     for (const stage of (through?.split(',') ?? Object.keys(STAGES)) as StageName[]) {
       // Each stage has a harness of its own, so that its servers do not run beside the next.
       const own = harness.use(new Harness(join(harness.directory, stage), harness.options));
       mkdirSync(own.directory);
-      cells.push(...(await measureStage(own, stage, plan)));
+      try {
+        for await (const cell of measureStage(own, stage, plan)) cells.push(cell);
+      } catch (error) {
+        if (!(error instanceof BenchError)) throw error;
+        harness.warn(`${error.message}\nthe remaining rows of ${stage} are left out`);
+        isComplete = false;
+      }
       await own.close();
       removeWorkDirectory(own.directory);
     }
     harness.printInfo(`\n${formatTable(cells)}`);
-    return true;
+    return isComplete;
   },
 );
 
@@ -92,7 +100,7 @@ function asPeer(stage: Stage, checkout: string): Peer {
   return { name: basename(checkout), start: (harness) => stage.start(harness, checkout, 'other') };
 }
 
-async function measureStage(harness: Harness, stage: StageName, plan: Plan): Promise<Cell[]> {
+async function* measureStage(harness: Harness, stage: StageName, plan: Plan): AsyncGenerator<Cell> {
   const start = (name: string, system: System): Promise<Application> =>
     startHost(harness, name, HOST, { ...system, seed: plan.seed } satisfies HostOptions);
   const system = await STAGES[stage].start(harness, THIS_BUILD, 'raftmq');
@@ -108,7 +116,6 @@ async function measureStage(harness: Harness, stage: StageName, plan: Plan): Pro
   const isPerProcess = 'isPerProcess' in system.backend;
   const levels = isPerProcess ? [1] : plan.levels;
   const warm = new Set<Application>();
-  const cells: Cell[] = [];
   for (const feature of plan.features.filter((it) => own.features.includes(it))) {
     const peer = peers.find(({ features }) => features.includes(feature));
     const sides = peer ? [own, peer] : [own];
@@ -120,11 +127,10 @@ async function measureStage(harness: Harness, stage: StageName, plan: Plan): Pro
           await side.runSlice(load, slices * harness.options.seconds);
           warm.add(side);
         }
-        cells.push(await measureCell(harness, { stage, feature, bytes, outstanding }, load, sides));
+        yield await measureCell(harness, { stage, feature, bytes, outstanding }, load, sides);
       }
     }
   }
-  return cells;
 }
 
 /** Prints the medians, and the ratios of raftmq to its peer. The CPU time includes the application's. */

@@ -15,9 +15,14 @@ const ITEM_VALUE_FIELDS: readonly unknown[] = [...VALUE_FIELDS, 'result', 'progr
 /** The fields that hold a list of maps, each of which may contain stored values. */
 const LIST_FIELDS: readonly unknown[] = ['entries', 'changes', 'results', 'jobs'];
 
+/** Returns replies or an event without their values, which `restoreValues` would only replace. */
+export function blankValues(bytes: Buffer): Buffer {
+  return blankFields(bytes, { fields: VALUE_FIELDS, lists: LIST_FIELDS });
+}
+
 /** Decodes a frame like `decodeReplies`, but returns the values of keys as `StoredValue`. */
 export function decodeRepliesWithRawValues(frame: Buffer): readonly (DecodedReply | string)[] {
-  const replies = decodeReplies(blankFields(frame, { fields: VALUE_FIELDS, lists: LIST_FIELDS }));
+  const replies = decodeReplies(blankValues(frame));
   let at = 0;
   for (const decoded of replies) {
     if (typeof decoded !== 'string') restoreInMap(decoded.reply, frame, at);

@@ -1,4 +1,4 @@
-import { restoreValues } from '../../../protocol/client/stored-value.ts';
+import { blankValues, restoreValues } from '../../../protocol/client/stored-value.ts';
 import { isUint } from '../../../protocol/codec.ts';
 import {
   batchTopic,
@@ -196,7 +196,7 @@ export class EventSubscriber {
   }
 
   #onEvent(topic: Buffer, body: Buffer): void {
-    const decoded = decodeEvent(topic, body);
+    const decoded = decodeEvent(topic, this.#options.rawValues ? blankValues(body) : body);
     if (typeof decoded === 'string') return; // Ignore malformed events.
     if (decoded.topic === WATCH_STATUS_TOPIC) this.#onStatus(decoded.event);
     else if (decoded.topic.startsWith(EXACT_PROGRESS_TOPIC_PREFIX)) this.#onProgress(decoded.event);

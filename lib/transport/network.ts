@@ -121,6 +121,8 @@ export type NodeEndpoints = PeerEndpoints & {
 export type ClientRoute = {
   /** The ZeroMQ routing ID of the client's connection. */
   readonly route: Buffer;
+  /** The result of `toRouteKey`, if the route is used for more than one message. */
+  readonly key?: string;
   /**
    * The frames that preceded the requests, including the empty delimiter. They are sent back before
    * the replies. A REQ socket sends the delimiter, preceded by a request number if it correlates
@@ -135,6 +137,11 @@ export type ClientRoute = {
   /** The client's IP address. ZeroMQ reveals it only if authentication is enabled. */
   readonly address?: string;
 };
+
+/** Returns the routing ID as a key for a `Map`. */
+export function toRouteKey({ route, key }: ClientRoute): string {
+  return key ?? route.toString('latin1');
+}
 
 /** One or more request frames from a client. */
 export type ClientMessage = { readonly client: ClientRoute; readonly frames: readonly Buffer[] };

@@ -1,6 +1,6 @@
 import { RECORD_HEADER_BYTES } from '../../raft/log/entry.ts';
 import type { Inlined } from '../../util/inlined.ts';
-import { isObject, unpackMap } from '../msgpack/decode.ts';
+import { decodeIdAndRest, isObject, unpackMap } from '../msgpack/decode.ts';
 import { packReply, packRequest } from '../msgpack/encode.ts';
 import type { Raw } from '../msgpack/raw.ts';
 import {
@@ -309,6 +309,10 @@ export function decodeReply(frame: Uint8Array): DecodedReply | string {
   const fields = unpackMap(frame);
   if (typeof fields === 'string') return fields;
   const { id, ...reply } = fields;
+  return checkReply(id, reply);
+}
+
+function checkReply(id: unknown, reply: Record<string, unknown>): DecodedReply | string {
   if (id !== null && !Number.isSafeInteger(id)) return 'id is neither an integer nor null';
   const isReply = reply['ok'] === true || isErrorReply(reply);
   return isReply ? { id: id as number | null, reply: reply as Reply | ErrorReply } : 'not a reply';
@@ -326,8 +330,10 @@ export function decodeReplies(frame: Buffer): readonly (DecodedReply | string)[]
       continue;
     }
     end = valueEnd(frame, at, MESSAGE_DEPTH_MAX);
+    const small = end < 0 ? null : decodeIdAndRest(frame, at, end);
     if (end < 0) end = frame.length; // `decodeReply` reports the error.
-    replies.push(decodeReply(frame.subarray(at, end)));
+    if (small && isObject(small.rest)) replies.push(checkReply(small.id, small.rest));
+    else replies.push(decodeReply(frame.subarray(at, end)));
   }
   return replies;
 }

@@ -74,6 +74,28 @@ export function decodeWithoutMsgpackr(bytes: Buffer, start: number, decodeDates:
 }
 
 /**
+ * Decodes a small map that `valueEnd` has accepted, if its first field is `id`, as in a node's replies.
+ * It returns that field apart from the others, which saves a copy of them.
+ */
+export function decodeIdAndRest(
+  bytes: Buffer,
+  start: number,
+  end: number,
+): { readonly id: unknown; readonly rest: unknown } | null {
+  const isShort = (bytes[start] as number) >> 4 === 0x8 && end - start < MSGPACKR_BYTES_MIN;
+  if (!isShort || end - start < 5 || bytes.readUIntBE(start + 1, 3) !== ENCODED_ID) return null;
+  source = bytes;
+  at = start + 4;
+  shouldDecodeDates = true;
+  const decoded = { id: decodeNext(), rest: decodeMap(((bytes[start] as number) & 0x0f) - 1, 0) };
+  source = EMPTY;
+  return decoded;
+}
+
+/** The three bytes of the string `id`. */
+const ENCODED_ID = 0xa2_69_64;
+
+/**
  * Decodes a map with string keys, such as a request, reply or event, or returns an error message.
  */
 export function unpackMap(bytes: Uint8Array): Record<string, unknown> | string {

@@ -119,6 +119,7 @@ function isAscii(source: Buffer, start: number, end: number): boolean {
 const NAME_SLOTS = 2048;
 /** Caches short ASCII strings by hash, because the same field names occur in every message. */
 const NAME_CACHE: (string | undefined)[] = new Array(NAME_SLOTS).fill(undefined);
+const IS_INTERNED = new Uint8Array(NAME_SLOTS);
 const CACHED_NAME_BYTES_MAX = 64;
 
 /** Like `decodeUtf8`, but caches the result. Use it for short strings that repeat. */
@@ -129,11 +130,21 @@ export function decodeName(source: Buffer, start: number, end: number): string |
     slot = (slot * 31 + (source[at] as number)) & (NAME_SLOTS - 1);
   const cached = NAME_CACHE[slot];
   if (cached !== undefined && cached.length === end - start && isNameAt(cached, source, start)) {
-    return cached;
+    return IS_INTERNED[slot] === 1 ? cached : intern(slot, cached);
   }
   const name = decodeUtf8(source, start, end);
-  if (name !== null && name.length === end - start) NAME_CACHE[slot] = name;
+  if (name === null || name.length !== end - start) return name;
+  NAME_CACHE[slot] = name;
+  IS_INTERNED[slot] = 0;
   return name;
+}
+
+/** Replaces a name that has recurred with V8's copy for property keys, which it compares by address. */
+function intern(slot: number, name: string): string {
+  const [interned = name] = Object.keys({ [name]: 0 });
+  NAME_CACHE[slot] = interned;
+  IS_INTERNED[slot] = 1;
+  return interned;
 }
 
 function isNameAt(name: string, source: Buffer, start: number): boolean {

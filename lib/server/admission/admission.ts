@@ -12,7 +12,7 @@ import { Span } from '../../protocol/msgpack/span.ts';
 import type { Forward } from '../../protocol/peer/envelope.ts';
 import type { ReceivedForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
 import type { Principal } from '../../transport/authenticator.ts';
-import type { ClientMessage, ClientRoute } from '../../transport/network.ts';
+import { type ClientMessage, type ClientRoute, toRouteKey } from '../../transport/network.ts';
 import type { AdminRequests } from '../requests/admin.ts';
 import { isBuiltIn, keepsKeyOrder, metricName } from '../requests/built-in.ts';
 import { replyToCheck } from '../requests/consistency-check.ts';
@@ -321,7 +321,7 @@ function createRequester(
   requestCount: number,
   isMultiRequest: boolean,
 ): Requester {
-  const key = client.route.toString('latin1') + (isMultiRequest ? '+' : '');
+  const key = toRouteKey(client) + (isMultiRequest ? '+' : '');
   const reqSocketReplies =
     client.envelope.length > 0 ? { remaining: requestCount, bytes: 0, frames: [] } : null;
   return { kind: 'client', client, key, reqSocketReplies, isMultiRequest };

@@ -1,10 +1,11 @@
 import { type ErrorReply, errorReply, type Request } from '../../protocol/client/request.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
+import { toRouteKey } from '../../transport/network.ts';
 import { Groups } from '../../util/groups.ts';
 import type { Admission } from '../admission/admission.ts';
 import type { AnyReply, PendingRequest } from '../requests/pending.ts';
 import type { RequestContext } from '../requests/responder.ts';
-import { type ParkedKind, type ParkedRequest, type ParkedTable, toRouteKey } from './table.ts';
+import type { ParkedKind, ParkedRequest, ParkedTable } from './table.ts';
 
 /** The memory of a parked read besides its frame, as it counts against `client.pendingBytes`. */
 const PARKED_BYTES = 1024;

@@ -1,6 +1,6 @@
 import { decodeRequest, type ErrorReply, type Request } from '../../protocol/client/request.ts';
 import type { Millis } from '../../raft/types.ts';
-import type { ClientRoute } from '../../transport/network.ts';
+import { type ClientRoute, toRouteKey } from '../../transport/network.ts';
 import { copyUnpooled } from '../../util/unpooled.ts';
 import { INSTALLING } from '../common/install-guard.ts';
 import { notLeader, SHUTTING_DOWN } from '../requests/errors.ts';
@@ -156,8 +156,4 @@ export class ParkedTable {
       kind.send?.(isFinal);
     }
   }
-}
-
-export function toRouteKey({ route }: ClientRoute): string {
-  return route.toString('latin1');
 }

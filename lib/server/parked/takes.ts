@@ -10,12 +10,13 @@ import { isNil, readUint, scanMap } from '../../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX } from '../../protocol/msgpack/walk.ts';
 import type { ForwardedItem } from '../../protocol/peer/forwarded-batch.ts';
 import type { Index, NodeId } from '../../raft/types.ts';
+import { toRouteKey } from '../../transport/network.ts';
 import type { Admission } from '../admission/admission.ts';
 import { isBuiltIn } from '../requests/built-in.ts';
 import type { PendingRequest } from '../requests/pending.ts';
 import { type RequestContext, runOrFail } from '../requests/responder.ts';
 import { canWaitOnLeader, findLeaderWait } from './limited-takes.ts';
-import { type ParkedKind, type ParkedTable, toRouteKey } from './table.ts';
+import type { ParkedKind, ParkedTable } from './table.ts';
 import { queueOf, TakeReplies } from './take-replies.ts';
 import { Tickets } from './tickets.ts';
 import { WaitingLine, type WaitingTake } from './waiting-line.ts';
@@ -232,7 +233,8 @@ export class ParkedTakes implements ParkedKind<WaitingTake> {
 
   /** Counts a take as woken if a job is ready for it. That spares a worker with a backlog the parking. */
   #tryAtOnce(take: WaitingTake, pending: PendingRequest): boolean {
-    const [{ queues, applied }, { queue }] = [this.#context.stateMachine, take.command];
+    const { queues, applied } = this.#context.stateMachine;
+    const { queue } = take.command;
     if (!queues || this.#findObstacle(take)) return false;
     const line = this.#lines.get(queue) ?? new WaitingLine(queue);
     if (applied < line.settledAt || !line.admit(queues, take, pending)) return false;

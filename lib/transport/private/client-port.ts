@@ -23,6 +23,7 @@ export function addPrivateClients(
     socket,
     // Only ZeroMQ chooses routing IDs that start with a zero byte, and those are shorter.
     route: Buffer.from(`\0private ${socket}`),
+    key: `\0private ${socket}`,
     envelope: [],
     ...(principal && { principal }),
   });

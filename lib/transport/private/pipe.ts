@@ -26,9 +26,10 @@ export class Pipe {
   readonly #stream: Duplex;
   #onMessage: (socket: number, frames: Buffer[]) => void = () => {};
   readonly #header = Buffer.alloc(HEADER_BYTES);
-  /** The header or the frame that is being read. */
-  #target = this.#header;
-  #readBytes = 0;
+  #headerBytes = 0;
+  /** The frame of which only a part has arrived. */
+  #frame: Buffer | null = null;
+  #frameBytes = 0;
   #frames: Buffer[] = [];
   /** The messages that wait for the stream. One buffer holds them all, so its size is their cost. */
   #outbox = EMPTY;
@@ -116,21 +117,29 @@ export class Pipe {
 
   /** Copies each frame into a buffer of its own, so that a pending request retains no others. */
   #parse(chunk: Buffer, chunkBytes: number): true {
+    const header = this.#header;
     for (let at = 0; ;) {
-      const target = this.#target;
-      const bytes = chunk.copy(target, this.#readBytes, at, chunkBytes);
+      while (this.#headerBytes < HEADER_BYTES) {
+        if (at === chunkBytes) return true;
+        header[this.#headerBytes++] = chunk[at++] as number;
+      }
+      const frame = this.#frame ?? Buffer.allocUnsafe(header.readUInt32LE(0));
+      const bytes = Math.min(frame.length - this.#frameBytes, chunkBytes - at);
+      frame.set(new Uint8Array(chunk.buffer, chunk.byteOffset + at, bytes), this.#frameBytes);
       at += bytes;
-      this.#readBytes += bytes;
-      if (this.#readBytes < target.length) return true;
-      this.#readBytes = 0;
-      const header = this.#header;
-      this.#target = target === header ? Buffer.allocUnsafe(header.readUInt32LE(0)) : header;
-      if (target === header) continue;
-      const [frames, tag] = [this.#frames, header.readUInt32LE(4)];
-      frames.push(target);
-      if (tag % 2 === 0) continue;
-      this.#frames = [];
-      this.#onMessage(tag >>> 1, frames);
+      this.#frameBytes += bytes;
+      this.#frame = this.#frameBytes < frame.length ? frame : null;
+      if (this.#frame !== null) return true;
+      this.#headerBytes = this.#frameBytes = 0;
+      this.#onFrame(frame, header.readUInt32LE(4));
     }
+  }
+
+  #onFrame(frame: Buffer, tag: number): void {
+    const frames = this.#frames;
+    frames.push(frame);
+    if (tag % 2 === 0) return;
+    this.#frames = [];
+    this.#onMessage(tag >>> 1, frames);
   }
 }

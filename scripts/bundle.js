@@ -128,6 +128,8 @@ async function generateFiles(modules, fixed) {
     cwd: resolve('dist'),
     platform: 'node',
     tsconfig: false,
+    // The global is a getter, which V8 calls on every use.
+    transform: { inject: { Buffer: ['node:buffer', 'Buffer'] } },
     preserveEntrySignatures: 'strict',
     checks: { pluginTimings: false, ineffectiveDynamicImport: false },
     plugins: [createPlugin(modules, fixed)],

@@ -102,7 +102,7 @@ function useBullMq(
   let events: InstanceType<typeof QueueEvents> | undefined;
   return {
     pids: [process.pid, redisPid],
-    rejectedLoads: ['groups'],
+    rejectedLoads: ['groups', 'ordered'],
     publish: (options) => queue.add('job', JOB_TEXT, options && { jobId: options.key }),
     async call() {
       if (events === undefined) {

@@ -14,8 +14,9 @@ import { compareInSlices, PEER_OPTIONS, SLICE_DEFAULTS, SLICE_OPTIONS } from './
 import { runStandalone } from './standalone.ts';
 
 const HOST = fileURLToPath(new URL('./bullmq-host.js', import.meta.url));
-const LOADS = 'jobs:1,drain:1,prefetch:1,drain:10,drain:100,keyed:256,groups:256';
-const LOAD_PATTERN = '(?:jobs|keyed|groups|drain|prefetch):[1-9]\\d{0,2}';
+const LOADS =
+  'jobs:1,drain:1,prefetch:1,drain:10,drain:100,keyed:256,groups:256,ordered:1,ordered:10';
+const LOAD_PATTERN = '(?:jobs|keyed|groups|ordered|drain|prefetch):[1-9]\\d{0,2}';
 
 type Application = Host & HostFeatures;
 
@@ -26,7 +27,7 @@ await runStandalone(
     options: {
       loads: [
         'LIST',
-        `each is jobs:N, keyed:N, groups:N, drain:N or prefetch:N, with concurrency N (default: ${LOADS})`,
+        `each is jobs:N, keyed:N, groups:N, ordered:N, drain:N or prefetch:N, with concurrency N (default: ${LOADS})`,
         matching(`a list such as ${LOADS}`, new RegExp(`^${LOAD_PATTERN}(?:,${LOAD_PATTERN})*$`)),
       ],
       ...SLICE_OPTIONS,
@@ -46,7 +47,8 @@ await runStandalone(
     }
     const redis = !noPeers && (await startRedis(harness, SYNC_EVERY_WRITE));
     if (redis) await start('bullmq', redis);
-    if (redis && loads.includes('groups')) await start('groupmq', { ...redis, isGroupMq: true });
+    if (redis && /groups|ordered/.test(loads))
+      await start('groupmq', { ...redis, isGroupMq: true });
     for (const load of loads.split(',')) {
       const contenders = applications
         .filter(({ rejectedLoads }) => !rejectedLoads.some((kind) => load.startsWith(kind)))

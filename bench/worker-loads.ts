@@ -5,6 +5,7 @@
  * - `keyed:N` and `groups:N`: the same, and each job has a key of its own, or one of 1,000 groups.
  * - `results:N`: one producer publishes N jobs at once, and waits for all their results.
  * - `drain:N`: the worker empties a backlog. The time to publish it is not measured.
+ * - `ordered:N`: the same, with the jobs in N × N groups.
  * - `prefetch:N`: the same, and the worker takes jobs ahead.
  *
  * The percentiles are those of the time from one call of the handler to the next.
@@ -43,6 +44,11 @@ export function runWorkerLoad(system: WorkerSystem, load: string, seconds: numbe
     return measureJobs({ ...system, publish }, concurrency, seconds);
   }
   if (kind === 'results') return measureResults(system, concurrency, seconds);
+  if (kind === 'ordered') {
+    const publish = (): Promise<unknown> =>
+      system.publish({ group: `group-${++sequenceNumber % concurrency ** 2}` });
+    return measureDrains({ ...system, publish }, { concurrency }, seconds);
+  }
   const options = { concurrency, ...(kind === 'prefetch' && { prefetch: PREFETCH }) };
   return measureDrains(system, options, seconds);
 }

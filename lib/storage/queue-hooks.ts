@@ -26,6 +26,10 @@ export interface QueueHooks {
   hasGroupsDueWithin(ms: number): boolean;
   /** Returns the number of jobs that can be delivered, and how many of them are isolated. */
   countReady(queue: string): { readonly ready: number; readonly isolated: number };
+  /** @internal Returns whether an acknowledgement may make a held job of the queue ready. */
+  mayPassTurns(queue: string): boolean;
+  /** @internal Predicts how many held jobs get the turns that an acknowledgement ends. */
+  countPassedTurns(ack: ParsedOperation<'queue.ack'>): number;
   /** @internal Returns what the limits of a queue allow now, or null if it has none. */
   findAllowance(queue: string): Allowance | null;
   /** Returns whether a lease belongs to a caller of the HTTP gateway. */

@@ -9,6 +9,7 @@ import type {
   UnplannedTick,
 } from '../../storage/queue-hooks.ts';
 import { readNoticeRoom, scanUnforwarded } from './dead-letters/notices.ts';
+import { countPassedTurns } from './groups/turns.ts';
 import { groupOf, JOB_BYTES, type Job, NO_EXTRAS } from './job.ts';
 import { summarizeQueue } from './reads.ts';
 import { findTickQuery } from './repeat/schedule-change.ts';
@@ -44,6 +45,11 @@ export function createQueueHooks(database: QueueDatabase): QueueHooks {
       if (queue === null || queue.paused + queue.purgingTurns > 0) return { ready: 0, isolated: 0 };
       return { ready: queue.ready + queue.isolated, isolated: queue.isolated };
     },
+    mayPassTurns(name) {
+      const queue = catalog.find(name);
+      return queue !== null && queue.held > 0 && queue.paused + queue.groupRateCount === 0;
+    },
+    countPassedTurns: (ack) => countPassedTurns(queues, ack),
     findAllowance(name) {
       const queue = catalog.find(name);
       return queue && (hasLimits(queue) || queue.groupRateCount > 0)

@@ -83,10 +83,11 @@ export class ParkedTakes implements ParkedKind<WaitingTake> {
 
   /**
    * Parks the waiting takes among admitted requests. Returns the other requests, followed by the
-   * takes to wake. A publish wakes takes at once, so both reach the log together and share one commit.
+   * takes to wake. A publish wakes takes at once, and so does an acknowledgement that passes a group's
+   * turn on. Both requests then reach the log together, and share one commit.
    */
   intercept(admitted: readonly PendingRequest[]): readonly PendingRequest[] {
-    if (!isBuiltIn(this.#context.stateMachine) || !admitted.some(isTakeOrPublish)) return admitted;
+    if (!isBuiltIn(this.#context.stateMachine) || !admitted.some(movesJobs)) return admitted;
     const leases = new Map<WaitingLine, Set<number>>();
     const arrived: (readonly [WaitingLine, WaitingTake])[] = [];
     const others = admitted.filter((pending) => {
@@ -259,13 +260,22 @@ export class ParkedTakes implements ParkedKind<WaitingTake> {
     const incoming = new Map<WaitingLine, number>();
     if (this.usage.count === 0) return incoming;
     for (const pending of requests) {
-      const line = isTakeOrPublish(pending) && this.#lines.get(queueOf(pending.request as Request));
+      const line = movesJobs(pending) && this.#lines.get(queueOf(pending.request as Request));
       if (!line) continue;
-      const count = (incoming.get(line) ?? 0) + countAddedJobs(pending);
+      const isAck = pending.request.op === 'queue.ack';
+      const added = isAck ? this.#countPassedTurns(line, pending) : countAddedJobs(pending);
+      const count = (incoming.get(line) ?? 0) + added;
       if (count > 0) incoming.set(line, count);
       else incoming.delete(line);
     }
     return incoming;
+  }
+
+  #countPassedTurns({ queue, parked }: WaitingLine, { request }: PendingRequest): number {
+    const { queues } = this.#context.stateMachine;
+    if (parked.size === 0 || !queues?.mayPassTurns(queue)) return 0;
+    const ack = parseOperation<'queue.ack'>(request as Request);
+    return 'ok' in ack ? 0 : queues.countPassedTurns(ack);
   }
 
   /** Returns the line of the take, or null if the take was rejected instead. */
@@ -386,6 +396,6 @@ function countAddedJobs({ request, requester }: PendingRequest): number {
   return readHeader(values.bytes, 0).length;
 }
 
-function isTakeOrPublish({ request: { op } }: PendingRequest): boolean {
-  return op === 'queue.take' || op === 'queue.publish';
+function movesJobs({ request: { op } }: PendingRequest): boolean {
+  return op === 'queue.take' || op === 'queue.publish' || op === 'queue.ack';
 }

@@ -51,7 +51,7 @@ export class WaitingLine {
   /**
    * Returns only as many takes as there are jobs for, within the limits of the queue.
    *
-   * @param incoming The number of jobs in the publishes that are being proposed ahead of the takes.
+   * @param incoming The number of jobs that the requests which are proposed ahead of the takes will make ready.
    * @param leases The leases whose takes may have become repeats, which need no ready job.
    */
   select(

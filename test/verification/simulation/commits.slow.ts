@@ -74,6 +74,23 @@ const OPERATIONS: Record<string, readonly [commits: readonly string[], prepare: 
       return () => client.queue('q').publish(1);
     },
   ],
+  'a backlog of one group': [
+    ['lease.grant', 'queue.take', 'queue.ack+queue.take', 'queue.ack+queue.take', 'queue.ack'],
+    async (client) => {
+      await times(3, (i) => client.queue('q').publish(i, { group: 'g' }));
+      return async () => void client.queue('q').work(() => {});
+    },
+  ],
+  'a job beside a group that waits': [
+    ['queue.publish+queue.take', 'queue.ack'],
+    async (client) => {
+      const queue = client.queue('q');
+      await queue.pause({ group: 'paused' });
+      await times(3, (i) => queue.publish(i, { group: 'paused' }));
+      queue.work(() => {});
+      return () => queue.publish(1, { group: 'other' });
+    },
+  ],
 };
 
 for (const [operation, [expected, prepare]] of Object.entries(OPERATIONS)) {

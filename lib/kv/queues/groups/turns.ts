@@ -9,6 +9,7 @@
  * docs/internals/queue-design.md lists every way in which a job enters, moves or leaves.
  */
 
+import type { ParsedOperation } from '../../../protocol/client/operations.ts';
 import type { Job } from '../job.ts';
 import { hasGroup, type Label } from '../labels.ts';
 import type { Queue } from '../queue.ts';
@@ -64,6 +65,22 @@ export function leaveGroups(database: QueueDatabase, { id, labels }: Job): void 
     if (queue && group.head < group.tail) giveTurns(database, queue, group);
     groups.save(group);
   }
+}
+
+/** Returns how many of the named jobs have a held job behind them. It changes nothing. */
+export function countPassedTurns(
+  { catalog, claims, groups }: QueueStore,
+  { queue: name, claim, ids }: ParsedOperation<'queue.ack'>,
+): number {
+  const queue = catalog.find(name);
+  const named = new Set(ids);
+  let count = 0;
+  for (const { id, labels } of (queue && claims.find(queue.id, claim))?.jobs ?? []) {
+    const label = named.has(id) && labels?.[0];
+    const group = label && hasGroup(label) && groups.open(label);
+    if (group && group.head < group.tail) count += 1;
+  }
+  return count;
 }
 
 /** Ends the turn of a job that is about to be delayed, unless its group keeps an order. */

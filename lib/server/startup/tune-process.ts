@@ -11,14 +11,10 @@ const TUNE_AFTER_MS = 2000;
 const BUFFER_POOL_BYTES = 8192;
 
 /**
- * These make V8 optimize a function sooner. A lone job passes through 900 functions, most of them once, and
- * takes four times as long without optimization.
+ * A lone job passes through 900 functions, most of them once, so V8's default of 3,000 calls keeps a node
+ * slow for long. Lower thresholds for its other compiler would queue so many jobs that memory doubles.
  */
-const COMPILER_FLAGS = [
-  '--invocation-count-for-maglev=50',
-  '--minimum-invocations-after-ic-update=50',
-  '--invocation-count-for-turbofan=700',
-];
+const OPTIMIZE_SOONER = '--invocation-count-for-turbofan=700';
 
 /**
  * Tunes a process that only runs a node. Call it before the node's modules are imported. An
@@ -27,12 +23,12 @@ const COMPILER_FLAGS = [
 export function tuneProcess(): void {
   Buffer.poolSize = BUFFER_POOL_BYTES;
   // V8 rejects precompiled code once these flags have changed, so they wait until the node has loaded.
-  setTimeout(tuneCollector, TUNE_AFTER_MS).unref();
-  setTimeout(() => COMPILER_FLAGS.forEach(setFlagsFromString), TUNE_AFTER_MS).unref();
+  setTimeout(tuneV8, TUNE_AFTER_MS).unref();
   preloadRxjsBundle();
 }
 
-function tuneCollector(): void {
+function tuneV8(): void {
+  setFlagsFromString(OPTIMIZE_SOONER);
   adaptHeapGrowth();
   // The limit that V8 chose during the start lasts until the next full collection, and would let
   // the heap grow fourfold. V8 adds `gc` only to the contexts that are created while its flag is set.

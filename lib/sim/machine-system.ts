@@ -158,13 +158,8 @@ function checkRealTime(operations: readonly Operation<MachineRequest>[]): string
   let seen = 0;
   let position = 0;
   for (const operation of completed.toSorted((a, b) => a.calledAt - b.calledAt)) {
-    for (
-      let next = returned[position];
-      next && Number(next.returnedAt) < operation.calledAt;
-      next = returned[++position]
-    ) {
-      seen = Math.max(seen, indexOf(next) ?? 0);
-    }
+    for (; Number(returned[position]?.returnedAt) < operation.calledAt; position += 1)
+      seen = Math.max(seen, indexOf(returned[position] as Operation<MachineRequest>) ?? 0);
     const index = indexOf(operation) ?? 0;
     if (index < seen)
       return `${operation.ask['name']} saw entry ${index}, after another call had seen entry ${seen}`;

@@ -4,13 +4,12 @@ import { decodeClock, decodeWallClock } from '../raft/log-clock.ts';
 import { NEWEST_VERSION } from '../raft/membership/cluster-version.ts';
 import { decodeConfiguration } from '../raft/membership/codec.ts';
 import type { Millis, NodeId } from '../raft/types.ts';
-import { type StorageError, UnsupportedVersionError } from '../util/errors.ts';
+import { StorageError, UnsupportedVersionError } from '../util/errors.ts';
 import { ReplicaChecker } from './checkers/replicas.ts';
 import type { RunCounters, SimContext, TraceArgs } from './context.ts';
 import { SimHost } from './env/host.ts';
 import { SimNetwork } from './env/network.ts';
 import { SimNode } from './env/node.ts';
-import { isStorageError } from './env/storage.ts';
 import { EventQueue } from './event-queue.ts';
 import { createCounters, FAULTS } from './faults/kinds.ts';
 import type { DecodedEntry } from './history/operation.ts';
@@ -184,7 +183,7 @@ export class Simulation implements SimContext {
    * @throws {Error} if no injected fault explains the exit.
    */
   protected canRestart({ id, storage }: SimNode, reason: unknown): boolean {
-    if (!isStorageError(reason)) throw reason;
+    if (!(reason instanceof StorageError)) throw reason;
     invariant(storage.hasFailed, `n${id} reported a storage error without a disk fault: ${reason}`);
     invariant(isTransient(reason), `n${id} rejected its own undamaged data: ${reason.message}`);
     return true;
@@ -197,7 +196,7 @@ export function isTransient({ code }: StorageError): boolean {
 
 /** Returns true if a process exited because it does not support the cluster version. */
 export function isVersionError(reason: unknown): boolean {
-  if (isStorageError(reason)) return reason.code === 'TOO_NEW';
+  if (reason instanceof StorageError) return reason.code === 'TOO_NEW';
   return reason instanceof UnsupportedVersionError;
 }
 

@@ -3,7 +3,6 @@ import { type Entry, payloadOf } from '../../lib/raft/log/entry.ts';
 import { decodeNoop } from '../../lib/raft/restore.ts';
 import type { NodeId } from '../../lib/raft/types.ts';
 import type { SimHost } from '../../lib/sim/env/host.ts';
-import { isStorageError } from '../../lib/sim/env/storage.ts';
 import { createCounters } from '../../lib/sim/faults/kinds.ts';
 import type { DecodedEntry } from '../../lib/sim/history/operation.ts';
 import type { Plan } from '../../lib/sim/plan.ts';
@@ -16,7 +15,7 @@ import {
 import type { SystemUnderTest, Workload } from '../../lib/sim/system-under-test.ts';
 import type { Tracer } from '../../lib/sim/tracer.ts';
 import { invariant } from '../../lib/sim/violation.ts';
-import { IdentityError } from '../../lib/util/errors.ts';
+import { IdentityError, StorageError } from '../../lib/util/errors.ts';
 import { BeliefChecker } from './checkers/beliefs.ts';
 import { ClusterChecker } from './checkers/cluster-checker.ts';
 import { LATENCY_BOUNDS } from './checkers/latency-bounds.ts';
@@ -136,7 +135,7 @@ export class FullSimulation extends Simulation {
       coverage[id === DUPLICATE_ID ? 'refusedTwin' : point] += 1;
       return false;
     }
-    if (!isStorageError(reason) || !this.unrecoverable.has(id))
+    if (!(reason instanceof StorageError) || !this.unrecoverable.has(id))
       return super.canRestart(node, reason);
     if (isTransient(reason)) return true;
     coverage.refusedDisk += 1;

@@ -11,12 +11,10 @@ export class CommittedChanges {
   rev = 0;
 
   addApplied(results: readonly Applied[]): void {
-    for (const { rev, key, value } of results.flatMap(({ changes }) => changes))
-      this.add({
-        rev,
-        key,
-        ...(value === null ? { deleted: true } : { value: decodeValue(value) }),
-      });
+    for (const { rev, key, value } of results.flatMap(({ changes }) => changes)) {
+      const content = value === null ? { deleted: true as const } : { value: decodeValue(value) };
+      this.add({ rev, key, ...content });
+    }
   }
 
   /**
@@ -46,7 +44,6 @@ function decodeValue(bytes: Uint8Array): unknown {
   return unpacked.value;
 }
 
-/** Compares values with `===`, which is enough because simulated clients write only strings. */
 export function isSame(a: Change | null | undefined, b: Change): boolean {
   return (
     a?.rev === b.rev &&

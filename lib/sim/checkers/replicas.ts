@@ -41,9 +41,8 @@ export class ReplicaChecker {
 
   /** Records a snapshot, and checks that all snapshots at the same index have the same digest. */
   recordSnapshot(_: NodeId, index: Index, digest: string): void {
-    const known = this.#digests.get(index) ?? digest;
+    const known = this.#digests.getOrInsert(index, digest);
     invariant(known === digest, `two state machines differ at applied index ${index}`);
-    this.#digests.set(index, digest);
   }
 
   /** Checks that a restored state machine equals the one that was snapshotted at that index. */

@@ -86,6 +86,11 @@ export class SimConnection {
     this.#onStateChange(false);
   }
 
+  reconnect(): void {
+    this.break();
+    this.connect();
+  }
+
   /** Sends a message that arrives after `ms`, but never before an earlier message. */
   send(ms: Millis, deliver: Deliver, bytes = 0): void {
     const { eventQueue } = this.connections.sim;
@@ -199,20 +204,14 @@ export class SimConnections {
   reset(a: SimAddress, b: SimAddress): boolean {
     const connections = this.#between(a, b);
     const wasConnected = connections.some(({ isUp }) => isUp);
-    for (const connection of connections) {
-      connection.break();
-      connection.connect();
-    }
+    for (const connection of connections) connection.reconnect();
     return wasConnected;
   }
 
   /** Reconnects all connections of a process that has just started. */
   onProcessStart(address: SimAddress): void {
-    for (const connection of this.connections.values()) {
-      if (connection.from !== address && connection.to !== address) continue;
-      connection.break();
-      connection.connect();
-    }
+    for (const connection of this.connections.values())
+      if (connection.from === address || connection.to === address) connection.reconnect();
   }
 
   /**

@@ -62,16 +62,17 @@ export function applyDirectoryChange(
 export class MemoryDisk implements Disk {
   readonly path = 'memory';
   readonly #options: MemoryDiskOptions;
-  readonly #directory: Directory;
+  /** The durable files, and the directory changes that may or may not survive a crash. */
+  readonly directoryState: Directory;
   #isDetached = false;
 
   constructor(options: MemoryDiskOptions = {}, directory: Directory = createDirectory([])) {
     this.#options = options;
-    this.#directory = directory;
+    this.directoryState = directory;
   }
 
   get names(): readonly string[] {
-    return [...this.#directory.names.keys()];
+    return [...this.directoryState.names.keys()];
   }
 
   sizeOf(name: string): number {
@@ -88,7 +89,7 @@ export class MemoryDisk implements Disk {
 
   async create(name: string): Promise<DiskFile> {
     this.#startOperation({ kind: 'create', name });
-    if (this.#directory.names.has(name))
+    if (this.directoryState.names.has(name))
       throw new StorageError('IO', `${this.path}/${name} already exists`);
     const file = new MemoryFile();
     this.#recordChange({ removed: null, added: name, file });
@@ -107,12 +108,12 @@ export class MemoryDisk implements Disk {
 
   syncDirectory(): Promise<void> {
     return this.#sync({ kind: 'syncDirectory', name: '' }, () => {
-      const included = new Set(this.#directory.changes);
+      const included = new Set(this.directoryState.changes);
       return () => {
-        const { changes, durable } = this.#directory;
+        const { changes, durable } = this.directoryState;
         for (const change of changes)
           if (included.has(change)) applyDirectoryChange(durable, change);
-        this.#directory.changes = changes.filter((change) => !included.has(change));
+        this.directoryState.changes = changes.filter((change) => !included.has(change));
       };
     });
   }
@@ -123,7 +124,7 @@ export class MemoryDisk implements Disk {
    */
   restart(options: MemoryDiskOptions = this.#options): MemoryDisk {
     this.#isDetached = true;
-    return new MemoryDisk(options, this.#directory);
+    return new MemoryDisk(options, this.directoryState);
   }
 
   /**
@@ -132,31 +133,24 @@ export class MemoryDisk implements Disk {
    */
   crash(random: RandomSource, crash: CrashOptions, options: MemoryDiskOptions = {}): MemoryDisk {
     this.#isDetached = true;
-    const names: FileMap = new Map(this.#directory.durable);
-    for (const change of this.#directory.changes) {
+    const names: FileMap = new Map(this.directoryState.durable);
+    for (const change of this.directoryState.changes) {
       if (random() < crash.kept) applyDirectoryChange(names, change);
     }
     const files = [...names].map(([name, file]) => [name, file.afterCrash(random, crash)] as const);
     return new MemoryDisk(options, createDirectory(files));
   }
 
-  /**
-   * The durable files, and the directory changes that may or may not survive a crash. Read-only.
-   */
-  get directoryState(): Readonly<Directory> {
-    return this.#directory;
-  }
-
   #file(name: string): MemoryFile {
-    const file = this.#directory.names.get(name);
+    const file = this.directoryState.names.get(name);
     if (file === undefined) throw new StorageError('IO', `${this.path}/${name} does not exist`);
     return file;
   }
 
   #recordChange(change: DirectoryChange): void {
     change.file.name = change.added ?? change.file.name;
-    applyDirectoryChange(this.#directory.names, change);
-    this.#directory.changes.push(change);
+    applyDirectoryChange(this.directoryState.names, change);
+    this.directoryState.changes.push(change);
   }
 
   #startOperation(operation: DiskOperation, file?: MemoryFile): void {

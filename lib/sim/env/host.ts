@@ -3,8 +3,9 @@ import type { Clock } from '../../server/common/clock.ts';
 import type { SimContext } from '../context.ts';
 import type { EventQueue } from '../event-queue.ts';
 import { derivePrng, type Prng } from '../prng.ts';
-import { EPOCH_MS } from './epoch.ts';
 
+/** The wall-clock time at which every run starts. */
+export const EPOCH_MS = 1_700_000_000_000;
 /**
  * Blocking the thread for longer than this counts as an outage, during which replies may be late.
  */
@@ -183,10 +184,7 @@ export class SimHost {
     const generation = this.generation;
     let isCancelled = false;
     this.#eventQueue.after(ms, () => {
-      if (isCancelled || this.generation !== generation) {
-        this.#eventQueue.markCancelled();
-        return;
-      }
+      if (isCancelled || this.generation !== generation) return this.#eventQueue.markCancelled();
       this.run(() => {
         if (!isCancelled) task();
       });

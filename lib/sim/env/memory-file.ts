@@ -27,8 +27,9 @@ export class MemoryFile {
   cached: Buffer;
   /** The content that is certain to be durable. Callers must not modify it. */
   durable: Buffer;
-  readonly #dirty = new Map<number, SectorVersion[]>();
-  #writeCount = 0;
+  /** The versions of each sector since the last sync, oldest first. */
+  readonly unsynced = new Map<number, SectorVersion[]>();
+  writeCount = 0;
 
   constructor(content: Uint8Array = Buffer.alloc(0)) {
     this.cached = Buffer.from(content);
@@ -39,21 +40,6 @@ export class MemoryFile {
     return this.cached.length;
   }
 
-  /**
-   * The versions of each sector since the last sync, oldest first. A crash may leave any of them.
-   */
-  get unsynced(): ReadonlyMap<number, readonly SectorVersion[]> {
-    return this.#dirty;
-  }
-
-  copy(): MemoryFile {
-    const copy = new MemoryFile(this.durable);
-    copy.cached = Buffer.from(this.cached);
-    copy.#writeCount = this.#writeCount;
-    for (const [sector, versions] of this.#dirty) copy.#dirty.set(sector, [...versions]);
-    return copy;
-  }
-
   read(position: number, length: number): Buffer {
     return Buffer.from(this.cached.subarray(position, position + length));
   }
@@ -62,7 +48,7 @@ export class MemoryFile {
     const end = position + bytes.length;
     if (end > this.cached.length) this.cached = extend(this.cached, end);
     this.cached.set(bytes, position);
-    this.#writeCount += 1;
+    this.writeCount += 1;
     const first = Math.floor(position / SECTOR_BYTES);
     const last = Math.floor((end - 1) / SECTOR_BYTES);
     // Copy the written sectors once. Each version is a view into that copy.
@@ -70,11 +56,9 @@ export class MemoryFile {
       this.cached.subarray(first * SECTOR_BYTES, (last + 1) * SECTOR_BYTES),
     );
     for (let sector = first; sector <= last; sector += 1) {
-      const versions = this.#dirty.get(sector) ?? [];
       const start = (sector - first) * SECTOR_BYTES;
       const content = written.subarray(start, start + SECTOR_BYTES);
-      versions.push({ write: this.#writeCount, content });
-      this.#dirty.set(sector, versions);
+      this.unsynced.getOrInsert(sector, []).push({ write: this.writeCount, content });
     }
   }
 
@@ -83,15 +67,15 @@ export class MemoryFile {
    */
   sync(): () => void {
     const size = this.size;
-    const lastSyncedWrite = this.#writeCount;
+    const lastSyncedWrite = this.writeCount;
     return () => {
       if (this.durable.length < size) this.durable = extend(this.durable, size);
-      for (const [sector, versions] of this.#dirty) {
+      for (const [sector, versions] of this.unsynced) {
         const newest = versions.findLastIndex(({ write }) => write <= lastSyncedWrite);
         if (newest < 0) continue;
         this.#persistSector(sector, (versions[newest] as SectorVersion).content);
-        if (newest === versions.length - 1) this.#dirty.delete(sector);
-        else this.#dirty.set(sector, versions.slice(newest + 1));
+        if (newest === versions.length - 1) this.unsynced.delete(sector);
+        else this.unsynced.set(sector, versions.slice(newest + 1));
       }
     };
   }
@@ -101,15 +85,15 @@ export class MemoryFile {
    * marked clean, so that no later sync writes them.
    */
   failSync(random: RandomSource): void {
-    for (const [sector, versions] of this.#dirty) {
+    for (const [sector, versions] of this.unsynced) {
       if (random() < 0.5) this.#persistSector(sector, (versions.at(-1) as SectorVersion).content);
     }
-    this.#dirty.clear();
+    this.unsynced.clear();
   }
 
   afterCrash(random: RandomSource, { kept, torn }: CrashOptions): MemoryFile {
     const file = new MemoryFile(this.durable);
-    for (const [sector, versions] of [...this.#dirty].sort(([a], [b]) => a - b)) {
+    for (const [sector, versions] of [...this.unsynced].sort(([a], [b]) => a - b)) {
       if (random() >= kept) continue;
       const { content } = versions[Math.floor(random() * versions.length)] as SectorVersion;
       file.#persistSector(

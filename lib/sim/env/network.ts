@@ -10,9 +10,8 @@ import type { Prng } from '../prng.ts';
 import { HEARTBEAT_LINK, PEER_LINK, type SimConnection, SimConnections } from './connections.ts';
 import type { SimHost } from './host.ts';
 import { readOpcode } from './opcode.ts';
-import { SimPingLink } from './pings.ts';
-import type { SocketsContext } from './sockets.ts';
-import { SimSockets } from './sockets.ts';
+import { addPingLink } from './pings.ts';
+import { SimSockets, type SocketsContext } from './sockets.ts';
 
 export type NetworkContext = SocketsContext & {
   readonly clients: {
@@ -39,7 +38,7 @@ export class SimNetwork {
   readonly #extraDelayMs = new Map<NodeId, Millis>();
   /** The nodes that lose one more snapshot chunk after the network heals. */
   readonly #dropNextChunk = new Set<NodeId>();
-  #isHealed = false;
+  protected isHealed = false;
 
   constructor(sim: NetworkContext, hosts: readonly SimHost[]) {
     const { plan } = sim;
@@ -66,7 +65,7 @@ export class SimNetwork {
     // The connection names are seed labels, so changing them would change every run.
     this.connections.add(PEER_LINK, a, b, onStateChange);
     this.connections.add(HEARTBEAT_LINK, a, b);
-    new SimPingLink(this.connections, a, this.#host(b), (up) => {
+    addPingLink(this.connections, a, this.#host(b), (up) => {
       this.#host(a).run(() => this.#sockets.get(a)?.onConnectionChange(b, up, 'pings'));
     });
   }
@@ -117,14 +116,9 @@ export class SimNetwork {
    * makes up for that loss, so the sender has to detect it.
    */
   heal(): void {
-    this.#isHealed = true;
+    this.isHealed = true;
     this.#extraDelayMs.clear();
     if (this.#plan.parts.drop > 0) for (const id of this.#hosts.keys()) this.#dropNextChunk.add(id);
-  }
-
-  /** Lets the message faults of the plan occur again after `heal`. */
-  resumeFaults(): void {
-    this.#isHealed = false;
   }
 
   #delay({ prng, from, to }: SimConnection): Millis {
@@ -136,7 +130,7 @@ export class SimNetwork {
 
   protected shouldInject(prng: Prng, fault: keyof NetworkPlan['parts']): boolean {
     const probability = this.#plan.parts[fault];
-    const isInjected = probability > 0 && !this.#isHealed && prng.happens(probability);
+    const isInjected = probability > 0 && !this.isHealed && prng.happens(probability);
     if (isInjected) this.sim.faults[fault] += 1;
     return isInjected;
   }
@@ -159,7 +153,7 @@ export class SimNetwork {
   protected losesMessage({ prng, to }: SimConnection, frames: readonly Buffer[]): boolean {
     // A message without a data frame only queries the receiver's offset.
     const isChunk = frames.length > 1 && readOpcode(frames) === OPCODES.InstallSnapshot;
-    const isDroppedChunk = this.#isHealed && isChunk && this.#dropNextChunk.delete(to);
+    const isDroppedChunk = this.isHealed && isChunk && this.#dropNextChunk.delete(to);
     return isDroppedChunk || this.shouldInject(prng, 'drop');
   }
 
@@ -219,7 +213,6 @@ export class SimNetwork {
 
   /** Publishes a heartbeat. It is silently dropped for subscribers whose queue is full. */
   publishHeartbeat(from: NodeId, topic: string, body: Uint8Array): void {
-    const { faults } = this.sim;
     const frames = [Buffer.from(topic), body as Buffer];
     for (const to of this.#hosts.keys()) {
       const link = this.connections.find(HEARTBEAT_LINK, from, to);
@@ -227,7 +220,7 @@ export class SimNetwork {
       this.sim.trace('onSend', from, to, frames);
       if (this.losesHeartbeat(link)) continue;
       if (link.unread >= HEARTBEAT_QUEUE_MAX) {
-        faults.beats += 1;
+        this.sim.faults.beats += 1;
         continue;
       }
       const arriving = this.carry(frames, link.prng);

@@ -26,8 +26,11 @@ import { CLUSTER, createMember, initialIncarnation, isSpare } from '../identity.
 import { derivePrng, type Prng } from '../prng.ts';
 import { invariant } from '../violation.ts';
 import type { SimHost } from './host.ts';
-import type { InstrumentationContext } from './instrumented.ts';
-import { instrumentLog, instrumentStateMachine } from './instrumented.ts';
+import {
+  type InstrumentationContext,
+  instrumentLog,
+  instrumentStateMachine,
+} from './instrumented.ts';
 import type { CrashOptions } from './memory-file.ts';
 import type { SimNetwork } from './network.ts';
 import { type NodeListener, type Pipeline, runPipeline } from './pipeline.ts';
@@ -72,7 +75,8 @@ export class SimNode {
   #wasLeader = false;
   /** The highest cluster version that the next process supports. */
   version: number;
-  #runningVersion = NEWEST_VERSION;
+  /** The highest cluster version that the latest process supports. */
+  runningVersion = NEWEST_VERSION;
   /**
    * The Raft state after the latest turn. Null until recovery finishes, and while the node is down.
    */
@@ -108,17 +112,12 @@ export class SimNode {
     return this.directory.incarnation;
   }
 
-  /** The highest cluster version that the latest process supports. */
-  get runningVersion(): number {
-    return this.#runningVersion;
-  }
-
   /**
    * Returns true if the given configuration records the version that this node's process supports.
    */
   isVersionRecordedIn({ configuration }: RaftState): boolean {
     const member = configuration.members.find(({ id }) => id === this.id);
-    return member === undefined || maxSupportedVersion(member) === this.#runningVersion;
+    return member === undefined || maxSupportedVersion(member) === this.runningVersion;
   }
 
   start(): void {
@@ -141,7 +140,7 @@ export class SimNode {
   async #boot(generation: number, version: number): Promise<void> {
     const { plan } = this.sim;
     const identity = this.createIdentity(version);
-    this.#runningVersion = version;
+    this.runningVersion = version;
     checkVersionSupported('the data directory', this.directory.switchedTo, version);
     if (!this.directory.hasLog) await this.createDirectory(identity);
     if (this.host.generation !== generation) return;
@@ -199,7 +198,7 @@ export class SimNode {
   protected createStart(): Parameters<typeof createInitialState>[0] {
     const { settings, snapshots } = this.sim.plan;
     const { node: id, hasLog } = this.directory;
-    const initialMembers = this.initialMembers;
+    const { initialMembers } = this;
     const seed = this.#prng.integer(1, 0xffff_fffe);
     const { keepBytes } = snapshots;
     const start = { id, initialMembers, isNew: !hasLog, settings, keepBytes, seed };

@@ -1,49 +1,35 @@
 import type { Millis, NodeId } from '../../raft/types.ts';
-import type { SimConnection, SimConnections } from './connections.ts';
+import type { SimConnections } from './connections.ts';
 import type { SimHost } from './host.ts';
 
 /**
- * A ping link (see `Network.pings`). It is up while its connection works and the peer's process is not
- * frozen. A blocked event loop does not make its pings time out.
+ * Adds a ping link (see `Network.pings`). It is up while its connection works and the peer's process is
+ * not frozen. A blocked event loop does not make its pings time out.
  */
-export class SimPingLink {
-  readonly #connections: SimConnections;
-  readonly #connection: SimConnection;
-  readonly #peer: SimHost;
-  readonly #onChange: (up: boolean) => void;
-  #isUp = false;
-
-  constructor(
-    connections: SimConnections,
-    from: NodeId,
-    peer: SimHost,
-    onChange: (up: boolean) => void,
-  ) {
-    this.#connections = connections;
-    this.#peer = peer;
-    this.#onChange = onChange;
-    this.#connection = connections.add('pings', from, peer.id, (up) => {
-      if (up) this.#ping(this.#connection.epoch, null);
-      else this.#setState(false);
-    });
-  }
-
+export function addPingLink(
+  connections: SimConnections,
+  from: NodeId,
+  peer: SimHost,
+  onChange: (up: boolean) => void,
+): void {
+  let isUp = false;
+  const setState = (up: boolean): void => {
+    if (up === isUp) return;
+    isUp = up;
+    onChange(up);
+  };
   /** @param missedAt the time of the first ping that is still unanswered. */
-  #ping(epoch: number, missedAt: Millis | null): void {
-    const connection = this.#connection;
+  const ping = (epoch: number, missedAt: Millis | null): void => {
     if (connection.epoch !== epoch) return;
-    const { eventQueue, plan } = this.#connections.sim;
+    const { eventQueue, plan } = connections.sim;
     const timeoutMs = plan.settings.electionMsMin;
-    const isAnswered = connection.isResponsive(timeoutMs) && !this.#peer.isFrozen;
+    const isAnswered = connection.isResponsive(timeoutMs) && !peer.isFrozen;
     const since = isAnswered ? null : (missedAt ?? eventQueue.now);
-    if (since === null || Math.round(eventQueue.now - since) >= timeoutMs)
-      this.#setState(isAnswered);
-    eventQueue.after(timeoutMs / 2, () => this.#ping(epoch, since));
-  }
-
-  #setState(up: boolean): void {
-    if (up === this.#isUp) return;
-    this.#isUp = up;
-    this.#onChange(up);
-  }
+    if (since === null || Math.round(eventQueue.now - since) >= timeoutMs) setState(isAnswered);
+    eventQueue.after(timeoutMs / 2, () => ping(epoch, since));
+  };
+  const connection = connections.add('pings', from, peer.id, (up) => {
+    if (up) ping(connection.epoch, null);
+    else setState(false);
+  });
 }

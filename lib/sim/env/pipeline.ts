@@ -3,13 +3,8 @@ import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { NodeContext } from '../../server/context.ts';
 
-/** Controls a running pipeline, for callers that do not use RxJS. */
-export type Pipeline = {
-  /** Stops the pipeline immediately, as a crash would. The listener is not called. */
-  stop(): void;
-  /** Registers a function to call once the pipeline has ended, for whatever reason. */
-  addCleanup(cleanup: () => void): void;
-};
+/** A running pipeline, for callers that do not use RxJS. `stop` acts as a crash, and does not call the listener. */
+export type Pipeline = { stop(): void };
 
 export type NodeListener = {
   /** Called with the output of each Raft turn. */
@@ -29,19 +24,17 @@ export function runPipeline(
   return startPipeline(raftNode(initialState, context), listener);
 }
 
-/** Starts the pipeline of either runtime. */
+/** Starts the pipeline of either runtime. `cleanup` is called once it has ended, for whatever reason. */
 export function startPipeline(
   node$: ReturnType<typeof raftLoop>,
-  listener: NodeListener,
+  { onOutput, onError, onComplete }: NodeListener,
+  cleanup?: () => void,
 ): Pipeline {
-  const { onOutput, onError, onComplete } = listener;
   const subscription = node$.subscribe({
     ...(onOutput && { next: onOutput }),
     error: onError,
     complete: onComplete,
   });
-  return {
-    stop: () => subscription.unsubscribe(),
-    addCleanup: (cleanup) => subscription.add(cleanup),
-  };
+  subscription.add(cleanup);
+  return { stop: () => subscription.unsubscribe() };
 }

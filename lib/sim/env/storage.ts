@@ -1,5 +1,4 @@
 import type { Millis } from '../../raft/types.ts';
-import { StorageError } from '../../util/errors.ts';
 import type { SimContext } from '../context.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import {
@@ -174,19 +173,14 @@ export class SimStorage {
     return ms + stall;
   }
 
-  #injectFault(operation: DiskOperation): DiskFault | null {
-    const fault = this.#selectFault(operation);
-    if (fault !== null) this.hasFailed = true;
-    return fault;
-  }
-
-  #selectFault({ kind, name }: DiskOperation): DiskFault | null {
+  #injectFault({ kind, name }: DiskOperation): DiskFault | null {
     const { eventQueue, faults } = this.sim;
     const { failure, fullUntil } = this.#faults;
     // Only new files need space, because existing ones are preallocated.
     const isNew = kind === 'create' || (kind === 'write' && name.endsWith('.tmp'));
     if (isNew && fullUntil > eventQueue.now) {
       faults.full += 1;
+      this.hasFailed = true;
       return 'full';
     }
     if (!failure) return null;
@@ -196,11 +190,7 @@ export class SimStorage {
     this.injectFaults({ failure: null });
     faults[fault] += 1;
     crash?.();
+    this.hasFailed = true;
     return fault === 'lie' ? 'lie' : 'io';
   }
-}
-
-/** Returns true if a process exited because of its storage. */
-export function isStorageError(reason: unknown): reason is StorageError {
-  return reason instanceof StorageError;
 }

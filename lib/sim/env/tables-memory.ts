@@ -33,9 +33,7 @@ export class MemoryTables implements Tables {
       assert(this.#undo !== null, 'cannot write outside a transaction');
       this.#undo.push(undo);
     };
-    const table = this.tables.get(name) ?? this.createTable(recordUndo, this.#reads);
-    this.tables.set(name, table);
-    return table;
+    return this.tables.getOrInsertComputed(name, () => this.createTable(recordUndo, this.#reads));
   }
 
   protected createTable(recordUndo: (undo: () => void) => void, reads: ReadBuffer): MemoryTable {

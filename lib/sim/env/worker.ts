@@ -31,9 +31,8 @@ export function startThreadedNode(
   store.attach(proxy);
   const service = proxy.service(context);
   const overrides = { stateMachine: proxy, network: withOverrides(network, { links: mainLinks }) };
-  const node = startPipeline(raftLoop(boot, { ...context, ...overrides }, service), listener);
-  node.addCleanup(() => host.end());
-  return node;
+  const node$ = raftLoop(boot, { ...context, ...overrides }, service);
+  return startPipeline(node$, listener, () => host.end());
 }
 
 /**
@@ -62,8 +61,6 @@ function tee<T>(source: AsyncIterable<T>): readonly [AsyncQueue<T>, AsyncQueue<T
     for await (const item of source) for (const branch of branches) branch.push(item);
     for (const branch of branches) branch.end();
   };
-  pump().catch((reason: unknown) => {
-    throw reason;
-  });
+  void pump();
   return branches;
 }

@@ -12,9 +12,7 @@ import { MembershipOperator } from './membership-changes.ts';
 import type { ActionOf, FaultAction, FaultTable, SCHEDULED_FAULTS } from './schedule.ts';
 
 /** Faults that are counted when they take effect rather than when they are injected. */
-const COUNTED_LATER: ReadonlySet<Fault> = new Set([
-  ...(['ioError', 'lie', 'stall', 'full', 'boundary', 'wipe', 'commitCut'] as const),
-]);
+const COUNTED_LATER = ['ioError', 'lie', 'stall', 'full', 'boundary', 'wipe', 'commitCut'];
 
 /** The handler for each fault of a table. A handler returns false if the fault had no effect. */
 export type FaultHandlers<Table extends FaultTable, Node extends SimNode = SimNode> = {
@@ -47,8 +45,7 @@ export class FaultInjector {
 
   /** @param actions Their times count from now. */
   start(actions: readonly FaultAction[] = this.sim.plan.actions): void {
-    const { eventQueue, faults, network, plan } = this.sim;
-    network.resumeFaults();
+    const { eventQueue, faults, plan } = this.sim;
     if (plan.drift > 0) faults.drift += 1;
     this.sim.addTracer({ onTurn: (_at, id, _turn, output) => this.#cutOnCommit(id, output) });
     for (const action of actions) {
@@ -98,7 +95,8 @@ export class FaultInjector {
     const { whom, fault } = action;
     const [leader] = whom.leader ? this.sim.leaders : [];
     const node = leader ?? this.sim.node(whom.id);
-    const isInjected = this.getHandler(fault)(node, action) !== false && !COUNTED_LATER.has(fault);
+    const isInjected =
+      this.getHandler(fault)(node, action) !== false && !COUNTED_LATER.includes(fault);
     if (isInjected) this.sim.faults[fault] += 1;
   }
 

@@ -125,13 +125,8 @@ function partitionCalls<State, A>(
   calls: readonly Call<A>[],
   model: Model<State, A, ReplyFields>,
 ): ReadonlyMap<string | null, readonly Call<A>[]> {
-  const parts = new Map<string, Call<A>[]>();
-  for (const call of calls) {
-    const partition = model.partition(call.operation.ask);
-    if (partition === null) return new Map([[null, calls]]);
-    parts.getOrInsert(partition, []).push(call);
-  }
-  return parts;
+  const parts = Map.groupBy(calls, ({ operation }) => model.partition(operation.ask));
+  return parts.has(null) ? new Map([[null, calls]]) : parts;
 }
 
 /**
@@ -204,11 +199,9 @@ function search<State, A>(
     const isMatchingRead = (call: number): boolean =>
       model.kind((calls[call] as Call<A>).operation.ask) === 'read' && step(state, call) === state;
     let candidates = findCandidates(calls, linearized);
-    for (
-      let reads = candidates.filter(isMatchingRead);
-      reads.length > 0;
-      reads = candidates.filter(isMatchingRead)
-    ) {
+    for (;;) {
+      const reads = candidates.filter(isMatchingRead);
+      if (reads.length === 0) break;
       for (const call of reads) linearized[call] = 1;
       candidates = findCandidates(calls, linearized);
     }

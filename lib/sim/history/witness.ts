@@ -109,7 +109,7 @@ class Witness<A> {
     if (answer.kind !== 'ok' || !this.#replay.freshness(request)) return [];
     const at = answer.reply['at'];
     if (typeof at === 'number') return [{ operation, reply: answer.reply, at }];
-    this.#reportOperation('reply', operation, 'has a reply without the rev that it read');
+    this.#report('reply', operation, 'has a reply without the rev that it read');
     return [];
   }
 
@@ -121,7 +121,7 @@ class Witness<A> {
     this.#matchOpenReads(0);
     for (const entry of committed) {
       if (entry.index !== last + 1)
-        this.#report('log', [], `entry ${entry.index} of the log follows entry ${last}`);
+        this.#reportLog([], `entry ${entry.index} of the log follows entry ${last}`);
       last = entry.index;
       const { rev } = this.#replay;
       this.#apply(entry, byId);
@@ -134,7 +134,7 @@ class Witness<A> {
     }
     this.#closeReads();
     for (const { operation, at } of this.#reads.slice(this.#nextRead)) {
-      this.#reportOperation(
+      this.#report(
         'reply',
         operation,
         `read rev ${at}, but the log ends at rev ${this.#replay.rev}`,
@@ -144,7 +144,7 @@ class Witness<A> {
       const { id, ask: request, answer } = operation;
       if (answer.kind !== 'ok' || this.#replay.freshness(request) || this.#ranges.has(id)) continue;
       const { index } = answer.reply;
-      this.#reportOperation(
+      this.#report(
         'acknowledged',
         operation,
         `was acknowledged with index ${index}, but is not in the log`,
@@ -165,21 +165,13 @@ class Witness<A> {
     if (id === null) return;
     const operation = byId.get(id);
     if (!operation)
-      return this.#report(
-        'log',
-        [id],
-        `entry ${index} contains request ${id}, which no client sent`,
-      );
+      return this.#reportLog([id], `entry ${index} contains request ${id}, which no client sent`);
     if (request !== operation.ask && !isDeepStrictEqual(request, operation.ask))
-      this.#reportOperation(
-        'log',
-        operation,
-        `appears as ${formatRequest(request)} in entry ${index}`,
-      );
+      this.#report('log', operation, `appears as ${formatRequest(request)} in entry ${index}`);
     const before = this.#ranges.get(id);
     if (before) {
       if (this.#replay.mayRepeat?.(request)) return;
-      return this.#reportOperation(
+      return this.#report(
         'once',
         operation,
         `is in the log twice, at index ${before.first} and ${index}`,
@@ -193,7 +185,7 @@ class Witness<A> {
     if (answer.kind === 'ok')
       this.#compare(operation, answer.reply, reply, `replaying entry ${index} gives`);
     else if (answer.kind === 'rejected' && reply['code'] !== answer.code)
-      this.#reportOperation(
+      this.#report(
         'rejected',
         operation,
         `was rejected with ${answer.code}, but took effect at index ${index}`,
@@ -208,11 +200,7 @@ class Witness<A> {
       const { operation, reply, at } = this.#reads[this.#nextRead] as ObservedRead<A>;
       if (at > rev) return;
       if (at < rev) {
-        this.#reportOperation(
-          'reply',
-          operation,
-          `read rev ${at}, an intermediate state of entry ${index}`,
-        );
+        this.#report('reply', operation, `read rev ${at}, an intermediate state of entry ${index}`);
         continue;
       }
       const matches = this.#replay.matcher?.(operation.ask, reply);
@@ -239,7 +227,7 @@ class Witness<A> {
     for (const { operation, reply, at } of this.#openReads.splice(0)) {
       if (this.#ranges.has(operation.id)) continue;
       const problem = `returned ${JSON.stringify(reply)}, which matches no state at rev ${at}`;
-      this.#reportOperation('reply', operation, problem);
+      this.#report('reply', operation, problem);
     }
   }
 
@@ -257,7 +245,7 @@ class Witness<A> {
       differingFields
         .map((name) => `${name} ${JSON.stringify(fields[name]) ?? 'missing'}`)
         .join(', ');
-    this.#reportOperation(
+    this.#report(
       'reply',
       operation,
       `returned ${formatFields(actual)}, but ${source} ${formatFields(expected)}`,
@@ -293,19 +281,14 @@ class Witness<A> {
         this.#checkRead(operation, range, freshness, highest);
         const observed = servedBy && highestByNode.get(servedBy);
         if (observed && range.last < observed.index)
-          this.#reportOperation(
+          this.#report(
             'monotone',
             operation,
             `read an older state than an earlier read at ${servedBy}`,
             observed,
           );
       } else if (highest && range.first <= highest.index)
-        this.#reportOperation(
-          'real time',
-          operation,
-          `took effect at index ${range.first}`,
-          highest,
-        );
+        this.#report('real time', operation, `took effect at index ${range.first}`, highest);
     }
   }
 
@@ -318,9 +301,9 @@ class Witness<A> {
     const at = read.answer.kind === 'ok' ? Number(read.answer.reply['at']) : 0;
     const description = `read rev ${at}`;
     if (at < atLeast)
-      this.#reportOperation('fresh', read, `${description}, but required at least rev ${atLeast}`);
+      this.#report('fresh', read, `${description}, but required at least rev ${atLeast}`);
     if (!isStale && highest && last < highest.index)
-      this.#reportOperation(
+      this.#report(
         'real time',
         read,
         `${description}, which was current only up to entry ${last}`,
@@ -328,21 +311,22 @@ class Witness<A> {
       );
   }
 
-  #reportOperation(
+  #report(
     rule: WitnessRule,
     operation: Operation<A>,
     problem: string,
     observed?: ObservedIndex,
   ): void {
-    const ids = observed ? [operation.id, observed.by.id] : [operation.id];
+    const operationIds = observed ? [operation.id, observed.by.id] : [operation.id];
     const before = observed
       ? `; before it started, ${formatOperation(observed.by)} had observed entry ${observed.index}`
       : '';
-    this.#report(rule, ids, `${formatOperation(operation)} ${problem}${before}`);
+    const sentence = `${formatOperation(operation)} ${problem}${before}`;
+    this.violations.push({ rule, operationIds, sentence });
   }
 
-  #report(rule: WitnessRule, operationIds: readonly number[], sentence: string): void {
-    this.violations.push({ rule, operationIds, sentence });
+  #reportLog(operationIds: readonly number[], sentence: string): void {
+    this.violations.push({ rule: 'log', operationIds, sentence });
   }
 }
 

@@ -7,7 +7,7 @@ import {
 import type { Millis, NodeId } from '../../raft/types.ts';
 import type { Principal } from '../../transport/authenticator.ts';
 import type { SimNetwork } from '../env/network.ts';
-import { formatRequest, type Operation, type OperationResult } from '../history/operation.ts';
+import type { Operation, OperationResult } from '../history/operation.ts';
 import type { SimAddress } from '../identity.ts';
 import { derivePrng, type Prng } from '../prng.ts';
 import { type Workload, withSessions } from '../system-under-test.ts';
@@ -162,7 +162,7 @@ export class SimClients {
     const pending = { id, client, request, calledAt: this.logicalTime, timeoutMs, ...sent };
     this.#pending.set(id, pending);
     this.firstSentMs.set(id, this.sim.eventQueue.now);
-    this.#send(pending);
+    this.send(pending);
     return id;
   }
 
@@ -177,16 +177,10 @@ export class SimClients {
     return network.sendRequest(plan.size + 1, node, [frame], false, principal);
   }
 
-  protected traceReply(client: number, node: NodeId, id: number, reply: object): void {
-    const describe = (): string => `receives reply ${id}: ${JSON.stringify(reply)}`;
-    this.sim.trace('onClient', client, node, describe);
-  }
-
-  #send(pending: PendingRequest): void {
+  protected send(pending: PendingRequest): void {
     const { id, client, request, attempts } = pending;
-    const { number, node } = client;
+    const { node } = client;
     const { eventQueue } = this.sim;
-    this.sim.trace('onClient', number, node, () => `sends ${id}: ${formatRequest(request)}`);
     pending.node = node;
     pending.servedBy = `n${node} (generation ${this.sim.node(node).host.generation})`;
     pending.sentMs = eventQueue.now;
@@ -232,7 +226,7 @@ export class SimClients {
     this.#retried.add(id);
     client.node = this.#pickNode(client);
     eventQueue.after(client.prng.between(0, 2) * plan.clients.thinkMs, () => {
-      if (this.#pending.get(id)?.attempts === attempts) this.#send(pending);
+      if (this.#pending.get(id)?.attempts === attempts) this.send(pending);
     });
   }
 
@@ -256,27 +250,16 @@ export class SimClients {
    */
   #enqueue({ connection, node, number }: Client, frame: Buffer): void {
     const name = `${connection}>${node}`;
-    const waiting = this.#outbox.get(name);
-    if (waiting) {
-      waiting.push(frame);
-      return;
-    }
-    const frames = [frame];
-    this.#outbox.set(name, frames);
+    const frames = this.#outbox.getOrInsert(name, []);
+    if (frames.push(frame) > 1) return;
     const { eventQueue, network } = this.sim;
     eventQueue.after(0, () => {
       this.#outbox.delete(name);
       const message = connection % 3 === 0 ? [Buffer.concat(frames)] : frames;
       const needsAdmin = frames.some((it) => it.includes(ADMIN_OPERATION));
       const principal = connection % 2 === 0 && !needsAdmin ? WRITER : undefined;
-      const isAccepted = network.sendRequest(
-        connection,
-        node,
-        message,
-        number % 5 === 0,
-        principal,
-      );
-      if (!isAccepted) this.onDisconnect(connection, node, eventQueue.now);
+      if (!network.sendRequest(connection, node, message, number % 5 === 0, principal))
+        this.onDisconnect(connection, node, eventQueue.now);
     });
   }
 
@@ -333,7 +316,7 @@ export class SimClients {
     result: OperationResult,
     received: ReceivedReply,
   ): void {
-    const { id, request, calledAt, client, servedBy, node } = pending;
+    const { id, request, calledAt, client, servedBy } = pending;
     const { number, isOnce, onReply } = client;
     this.#pending.delete(id);
     this.logicalTime += 1;
@@ -347,7 +330,6 @@ export class SimClients {
     };
     const isLocal = this.workload.isLocal(request);
     this.operations.push(isLocal ? { ...operation, servedBy } : operation);
-    this.traceReply(number, node, id, result);
     // A result with its own callback is hidden from the workload, so that other clients do not
     // touch the keys and leases of that request.
     if (onReply) onReply(received);

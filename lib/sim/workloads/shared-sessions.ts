@@ -38,8 +38,7 @@ export class SharedSessions<A extends SessionFields> implements SessionWorkload<
     if (!this.#isWrite(request)) return request;
     const { id, next: seq } = session;
     session.next += 1;
-    const pending = (this.#pending.get(id) ?? new Set()).add(seq);
-    this.#pending.set(id, pending);
+    const pending = this.#pending.getOrInsert(id, new Set()).add(seq);
     const acked = seq % ACKED_EVERY === 0 ? { acked: Math.min(...pending) - 1 } : {};
     return { ...request, session: id, seq, ...acked };
   }

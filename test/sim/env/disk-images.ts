@@ -24,7 +24,7 @@ export function forkDisk(disk: MemoryDisk, options: MemoryDiskOptions = {}): Mem
   const { names, durable, changes } = disk.directoryState;
   const copies = new Map<MemoryFile, MemoryFile>();
   const copyFile = (file: MemoryFile): MemoryFile =>
-    copies.getOrInsertComputed(file, () => file.copy());
+    copies.getOrInsertComputed(file, () => cloneFile(file));
   const copyFiles = (from: FileMap): FileMap =>
     new Map([...from].map(([name, file]) => [name, copyFile(file)]));
   return new MemoryDisk(options, {
@@ -32,6 +32,14 @@ export function forkDisk(disk: MemoryDisk, options: MemoryDiskOptions = {}): Mem
     durable: copyFiles(durable),
     changes: changes.map((change) => ({ ...change, file: copyFile(change.file) })),
   });
+}
+
+function cloneFile({ durable, cached, writeCount, unsynced }: MemoryFile): MemoryFile {
+  const copy = new MemoryFile(durable);
+  copy.cached = Buffer.from(cached);
+  copy.writeCount = writeCount;
+  for (const [sector, versions] of unsynced) copy.unsynced.set(sector, [...versions]);
+  return copy;
 }
 
 export function getFile(disk: MemoryDisk, name: string): MemoryFile {

@@ -55,6 +55,11 @@ export class FullNetwork extends SimNetwork {
     this.#deafUntil.clear();
   }
 
+  /** Lets the message faults of the plan occur again after `heal`. */
+  resumeFaults(): void {
+    this.isHealed = false;
+  }
+
   protected override losesMessage(link: SimConnection, frames: readonly Buffer[]): boolean {
     const isHeartbeat = readOpcode(frames) === OPCODES.Heartbeat;
     return (isHeartbeat && this.#isDeaf(link.to)) || super.losesMessage(link, frames);

@@ -14,7 +14,6 @@ import type { TurnRecorder } from '../../../lib/server/turns/turn-recorder.ts';
 import type { SimHost } from '../../../lib/sim/env/host.ts';
 import { withOverrides } from '../../../lib/sim/env/instrumented.ts';
 import { createEmptyDirectory, SimNode, type SimNodeContext } from '../../../lib/sim/env/node.ts';
-import { isStorageError } from '../../../lib/sim/env/storage.ts';
 import { idsUpTo } from '../../../lib/sim/faults/schedule.ts';
 import { createMember } from '../../../lib/sim/identity.ts';
 import type { Disk } from '../../../lib/storage/fs/disk.ts';
@@ -22,6 +21,7 @@ import type { LogStore } from '../../../lib/storage/log-store.ts';
 import type { RecoveredNode, recoverNode } from '../../../lib/storage/recover-node.ts';
 import { leavingSpace } from '../../../lib/storage/space/volume.ts';
 import type { StateMachine } from '../../../lib/storage/state-machine.ts';
+import { StorageError } from '../../../lib/util/errors.ts';
 import type { NodeChecker } from '../checkers/cluster-checker.ts';
 import type { FullReplicaChecker } from '../checkers/replicas.ts';
 import type { CheckedContext } from '../context.ts';
@@ -139,7 +139,7 @@ export class FullNode extends SimNode {
       // A bit can flip, or a write of the log can fail, between recovery and this check. The process
       // would hit that error later.
       const isExplained = this.storage.hasFailed || this.sim.unrecoverable.has(this.id);
-      if (isStorageError(reason) && isExplained) throw reason;
+      if (reason instanceof StorageError && isExplained) throw reason;
       this.sim.fail(reason);
     }
   }

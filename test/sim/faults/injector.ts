@@ -31,6 +31,11 @@ export class FullInjector extends FaultInjector {
     super(sim, new FullOperator(sim));
   }
 
+  override start(actions = this.sim.plan.actions): void {
+    this.sim.network.resumeFaults();
+    super.start(actions);
+  }
+
   protected override getHandler(fault: Fault): FaultHandler {
     const own = this.#handlers[fault as keyof typeof RAFTMQ_FAULTS] as FaultHandler | undefined;
     return (node, action) => {

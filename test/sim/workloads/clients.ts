@@ -70,14 +70,29 @@ export class FullClients extends SimClients {
     this.logicalTime += 1;
     const call = { id, client, ask: request, calledAt: this.logicalTime };
     const position = this.operations.push({ ...call, returnedAt: null, answer: UNKNOWN }) - 1;
-    this.sim.trace('onClient', client, node, () => `sends ${id}: ${formatRequest(request)}`);
+    this.#traceRequest(client, node, id, request);
     const onReply = (reply: Reply | ErrorReply): void => {
       const answer = toResult(reply);
       this.logicalTime += 1;
       this.operations[position] = { ...call, returnedAt: this.logicalTime, answer };
-      this.traceReply(client, node, id, reply);
+      this.#traceReply(client, node, id, reply);
     };
     return { id, onReply };
+  }
+
+  #traceRequest(client: number, node: NodeId, id: number, request: unknown): void {
+    this.sim.trace('onClient', client, node, () => `sends ${id}: ${formatRequest(request)}`);
+  }
+
+  #traceReply(client: number, node: NodeId, id: number, reply: object): void {
+    const describe = (): string => `receives reply ${id}: ${JSON.stringify(reply)}`;
+    this.sim.trace('onClient', client, node, describe);
+  }
+
+  protected override send(pending: PendingRequest): void {
+    const { id, client, request } = pending;
+    this.#traceRequest(client.number, client.node, id, request);
+    super.send(pending);
   }
 
   protected override onReply(pending: PendingRequest, reply: ReceivedReply): void {
@@ -91,6 +106,7 @@ export class FullClients extends SimClients {
     result: OperationResult,
     received: ReceivedReply,
   ): void {
+    this.#traceReply(pending.client.number, pending.node, pending.id, result);
     super.complete(pending, result, received);
     const index = result.kind === 'ok' ? result.reply['index'] : undefined;
     if (typeof index === 'number') this.acknowledgedIndex = Math.max(this.acknowledgedIndex, index);

@@ -1,5 +1,5 @@
 import { JOB_STATES } from '../../../lib/protocol/client/queue-fields.ts';
-import { EPOCH_MS } from '../../../lib/sim/env/epoch.ts';
+import { EPOCH_MS } from '../../../lib/sim/env/host.ts';
 import type { OperationResult, ReplyFields } from '../../../lib/sim/history/operation.ts';
 import type { Plan } from '../../../lib/sim/plan.ts';
 import type { Prng } from '../../../lib/sim/prng.ts';

@@ -5,7 +5,7 @@ import {
   NEWEST_VERSION,
   PREVIOUS_VERSION,
 } from '../../../../lib/raft/membership/cluster-version.ts';
-import { EPOCH_MS } from '../../../../lib/sim/env/epoch.ts';
+import { EPOCH_MS } from '../../../../lib/sim/env/host.ts';
 import { expect, expectEqual } from '../scenario.ts';
 import { createMemoryStateMachine, enableVersion, grantLease, txn } from './kv-driver.ts';
 import { type AnyReply, QueueDriver } from './queue-driver.ts';

@@ -6,7 +6,7 @@ import { unpack } from '../../../../lib/protocol/msgpack/decode.ts';
 import { makeEntry } from '../../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../../lib/raft/log-clock.ts';
 import { FEATURES, NEWEST_VERSION } from '../../../../lib/raft/membership/cluster-version.ts';
-import { EPOCH_MS } from '../../../../lib/sim/env/epoch.ts';
+import { EPOCH_MS } from '../../../../lib/sim/env/host.ts';
 import { Prng } from '../../../../lib/sim/prng.ts';
 import { DatabaseModel } from '../../history/database-model.ts';
 import { QUEUE_READS, readQueues } from '../../history/queue-reads.ts';

@@ -4,7 +4,7 @@
  */
 import type { KvStateMachine } from '../../../../lib/kv/state-machine.ts';
 import type { Millis, NodeId } from '../../../../lib/raft/types.ts';
-import { EPOCH_MS } from '../../../../lib/sim/env/epoch.ts';
+import { EPOCH_MS } from '../../../../lib/sim/env/host.ts';
 import { derivePrng, type Prng } from '../../../../lib/sim/prng.ts';
 import type { KvRequest } from '../../history/kv-request.ts';
 import type { ScriptedCluster } from '../cluster.ts';

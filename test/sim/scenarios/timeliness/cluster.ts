@@ -2,7 +2,7 @@
 import type { Client } from '../../../../lib/client/client.ts';
 import type { KvStateMachine } from '../../../../lib/kv/state-machine.ts';
 import type { Millis } from '../../../../lib/raft/types.ts';
-import { EPOCH_MS } from '../../../../lib/sim/env/epoch.ts';
+import { EPOCH_MS } from '../../../../lib/sim/env/host.ts';
 import { createMember } from '../../../../lib/sim/identity.ts';
 import { derivePrng, type Prng } from '../../../../lib/sim/prng.ts';
 import { Violation } from '../../../../lib/sim/violation.ts';

@@ -3,7 +3,7 @@ import { JOB_STATES } from '../../../../../lib/protocol/client/queue-fields.ts';
 import { makeEntry } from '../../../../../lib/raft/log/entry.ts';
 import { encodeClock } from '../../../../../lib/raft/log-clock.ts';
 import { hasFeature, NEWEST_VERSION } from '../../../../../lib/raft/membership/cluster-version.ts';
-import { EPOCH_MS } from '../../../../../lib/sim/env/epoch.ts';
+import { EPOCH_MS } from '../../../../../lib/sim/env/host.ts';
 import type { Prng } from '../../../../../lib/sim/prng.ts';
 import { enableVersion, grantLease, openSession, type TestRequest, txn } from '../kv-driver.ts';
 

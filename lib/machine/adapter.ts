@@ -268,27 +268,16 @@ export class MachineAdapter implements StateMachine {
 
   #createValidationContext(): ValidationContext {
     const { sessionsMax, commonVersion, isMember = () => true } = this.#options;
-    const { deployment } = this;
-    return {
-      machine: this.#machine,
-      bookkeeping: this.#executor.bookkeeping,
-      sessionsMax,
-      commonVersion,
-      findMemberWithout: (name) => deployment.findMemberWithout(name, isMember),
-      findUnprepared: (version) => deployment.findUnprepared(version),
-      findUpgradeProblem: () => deployment.upgradeProblem,
-    };
+    const { bookkeeping, deployment } = this;
+    const machine = this.#machine;
+    return { machine, bookkeeping, sessionsMax, commonVersion, isMember, deployment };
   }
 
   #createExecutor(bookkeeping: Bookkeeping, state: unknown): Executor {
     const beforeHandler = (handler: string, index: Index) =>
       this.checks.files?.crashMarker.set(handler, index);
-    const options = {
-      machine: this.#machine,
-      logger: this.#options.logger,
-      soleDirectory: this.#options.soleDirectory,
-      observer: { beforeHandler },
-    };
+    const { logger, soleDirectory } = this.#options;
+    const options = { machine: this.#machine, logger, soleDirectory, observer: { beforeHandler } };
     return new Executor(options, bookkeeping, state);
   }
 

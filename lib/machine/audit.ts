@@ -151,11 +151,8 @@ export class Audit {
       try {
         if (executor?.machine !== machine) {
           const bookkeeping = executor?.bookkeeping ?? createBookkeeping(machine.name);
-          executor = new Executor(
-            { machine, logger: SILENT, observer },
-            bookkeeping,
-            executor?.state,
-          );
+          const options = { machine, logger: SILENT, observer };
+          executor = new Executor(options, bookkeeping, executor?.state);
           for (const _ of executor.load());
         }
         executor.apply(entry);

@@ -75,12 +75,8 @@ export async function decodeSnapshot(
   const { layout, ...bookkeeping } = (await readSection(reader, pause, null)) as FirstSection;
   if (bookkeeping.name !== name) throw foreignSnapshot(name, `the machine ${bookkeeping.name}`);
   discardUnreliableSum(bookkeeping);
-  const state = await readSection(
-    reader,
-    pause,
-    layout?.index === bookkeeping.index ? layout : null,
-  );
-  return { bookkeeping, state };
+  const currentLayout = layout?.index === bookkeeping.index ? layout : null;
+  return { bookkeeping, state: await readSection(reader, pause, currentLayout) };
 }
 
 async function readSection(

@@ -54,11 +54,7 @@ export class TimerQueue {
     const pageIndex = this.#findPage(timer);
     const page = this.#pages[pageIndex];
     if (page === undefined) return void this.#pages.push([timer]);
-    page.splice(
-      countWhile(page, (other) => isBefore(other, timer)),
-      0,
-      timer,
-    );
+    page.splice(positionIn(page, timer), 0, timer);
     if (page.length <= PAGE_TIMERS_MAX) return;
     this.#pages.splice(pageIndex + 1, 0, page.splice(PAGE_TIMERS_MAX / 2));
   }
@@ -69,22 +65,20 @@ export class TimerQueue {
     const timer = { key, at };
     const pageIndex = this.#findPage(timer);
     const page = this.#pages[pageIndex] as Timer[];
-    page.splice(
-      countWhile(page, (other) => isBefore(other, timer)),
-      1,
-    );
+    page.splice(positionIn(page, timer), 1);
     if (page.length === 0) this.#pages.splice(pageIndex, 1);
   }
 
   /** Returns the position of the last page that does not start after `timer`, or 0. */
   #findPage(timer: Timer): number {
-    return Math.max(0, countWhile(this.#pages, (page) => !isBefore(timer, page[0] as Timer)) - 1);
+    const pages = this.#pages;
+    const count = bisect(0, pages.length, (i) => !isBefore(timer, pages[i]?.[0] as Timer));
+    return Math.max(0, count - 1);
   }
 }
 
-/** Counts the leading items that match, by binary search. No item after them may match. */
-function countWhile<T>(items: readonly T[], matches: (item: T) => boolean): number {
-  return bisect(0, items.length, (at) => matches(items[at] as T));
+function positionIn(page: readonly Timer[], timer: Timer): number {
+  return bisect(0, page.length, (i) => isBefore(page[i] as Timer, timer));
 }
 
 function isBefore(a: Timer, b: Timer): boolean {

@@ -6,6 +6,7 @@ import { isNil, readString, readUint } from '../protocol/msgpack/scan.ts';
 import { quote } from '../protocol/quote.ts';
 import { describeException } from '../util/describe-exception.ts';
 import { type AnyMachine, querySinceOf, sinceOf } from './definition.ts';
+import type { MachineDeployment } from './deployment.ts';
 import { decodeInitialState } from './initial-state.ts';
 import { decodeInput, encodeRejection } from './messages.ts';
 import { Rejection } from './rejection.ts';
@@ -20,11 +21,8 @@ export type ValidationContext = {
   readonly sessionsMax: number;
   /** Returns the highest version that every member is known to run. */
   readonly commonVersion: () => number;
-  readonly findMemberWithout: (command: string) => number | null;
-  /** Returns the members that are not known to be able to apply a version, and asks them again. */
-  readonly findUnprepared: (version: number) => readonly string[];
-  /** Returns why `upgrade` fails its trial, or null. */
-  readonly findUpgradeProblem: () => string | null;
+  readonly isMember: (node: number) => boolean;
+  readonly deployment: MachineDeployment;
 };
 
 /** Validates a request before it is logged or served. Returns null if it is valid. */
@@ -71,7 +69,7 @@ function validateCall(context: ValidationContext, { op, args }: Request): ErrorR
   if (op === 'query') return validateReadMode(args.get('read'));
   const since = sinceOf(machine, name);
   if (since > bookkeeping.version) return versionNotEnabled(context, name, since);
-  const lacking = context.findMemberWithout(name);
+  const lacking = context.deployment.findMemberWithout(name, context.isMember);
   if (lacking !== null) return commandNotDeployed(name, lacking);
   const check = machine.check && Object.hasOwn(machine.check, name) ? machine.check[name] : null;
   if (requireSynchronous(check?.call(machine.check, input)) === false) {
@@ -127,8 +125,8 @@ function versionNotEnabled(context: ValidationContext, name: string, since: numb
   return errorReply('NOT_READY', problem + cause);
 }
 
-function describeUpgradeProblem({ findUpgradeProblem }: ValidationContext): string | null {
-  const problem = findUpgradeProblem();
+function describeUpgradeProblem({ deployment }: ValidationContext): string | null {
+  const problem = deployment.upgradeProblem;
   return problem === null ? null : `; correct upgrade, which fails its trial (${problem})`;
 }
 
@@ -153,7 +151,7 @@ function validateEnable(context: ValidationContext, args: Request['args']): Erro
     return reject(`the members run version ${highest}`);
   if (version <= bookkeeping.version || (bookkeeping.version === 0 && args.has('state')))
     return null;
-  const unprepared = context.findUnprepared(version);
+  const unprepared = context.deployment.findUnprepared(version);
   return unprepared.length === 0
     ? null
     : reject(`upgrade has not passed its trial on ${unprepared.join(', ')}`);

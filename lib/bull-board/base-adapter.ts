@@ -24,18 +24,14 @@ function findVersionAbove(path: string): string | null {
   return name === '@bull-board/api' ? version : findVersionAbove(folder);
 }
 
-/** Returns null if the package is bundled or missing. `load` reports a missing one. */
-function findVersion(): string | null {
-  return attempt(() => findVersionAbove(locate()));
-}
-
 function isTooOld(version: string): boolean {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   return major < OLDEST_MAJOR || (major === OLDEST_MAJOR && minor < OLDEST_MINOR);
 }
 
 function loadBaseAdapter(): typeof Base.BaseAdapter {
-  const version = findVersion();
+  // The version is null if the package is bundled or missing. `load` reports a missing one.
+  const version = attempt(() => findVersionAbove(locate()));
   if (version !== null && isTooOld(version)) {
     throwConfigError(
       `raftmq/bull-board needs @bull-board/api version ${OLDEST_MAJOR}.${OLDEST_MINOR} or later, but ${version} is installed; run npm install @bull-board/api@9, and give your other @bull-board packages the same version`,

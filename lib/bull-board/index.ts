@@ -7,7 +7,7 @@ import { describeValue } from '../util/describe-value.ts';
 import { BaseAdapter } from './base-adapter.ts';
 import { throwConflict, throwUnsupported } from './errors.ts';
 import { addJob, fromBoardJson, toPublishOptions } from './job.ts';
-import { findJob, listRecords, promoteDelayed } from './listing.ts';
+import { findJob, listRecords } from './listing.ts';
 import { RetryAll } from './retry-all.ts';
 import {
   createScheduler,
@@ -104,8 +104,10 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
     await this.#queue.resume();
   }
 
-  promoteAll(): Promise<void> {
-    return promoteDelayed(this.#queue);
+  async promoteAll(): Promise<void> {
+    // All IDs are read first. Otherwise a job that fails again would be promoted again, until it is dead.
+    const ids = await Array.fromAsync(this.#queue.list({ state: 'delayed' }), ({ id }) => id);
+    if (ids.length > 0) await this.#queue.promote(ids);
   }
 
   async isPaused(): Promise<boolean> {

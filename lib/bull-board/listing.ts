@@ -28,10 +28,3 @@ export async function listRecords(
   // A job that changes its state meanwhile can be on two pages.
   return [...new Map(pages.flat().map((job) => [job.id, job])).values()];
 }
-
-export async function promoteDelayed(queue: Queue): Promise<void> {
-  // All IDs are read first. Otherwise a job that fails again would be promoted again, until it is dead.
-  const ids: number[] = [];
-  for await (const { id } of queue.list({ state: 'delayed' })) ids.push(id);
-  if (ids.length > 0) await queue.promote(ids);
-}

@@ -113,7 +113,8 @@ function renderAll(isUserAction = false): void {
   else if (queuePage) renderInto('queue-page', renderQueuePage(queuePage, model.hello.target));
   else if (queueQuery) renderInto('queue-page', renderQueueResults(queueQuery, queueResults));
   renderQueueSection();
-  renderKeyBrowser();
+  element('store').hidden = !model.hello?.seesKeys;
+  renderInto('keys', renderKeys(model));
   const second = Math.floor(model.now / REFRESH_MS);
   if (second === renderedSecond && !isUserAction) return;
   renderedSecond = second;
@@ -178,14 +179,8 @@ function renderElection(): void {
   renderInto('election-title', `${title} (term ${term})`);
   renderInto('election-summary', capitalize(`${gap}${reason}`));
   const ids = model.memberNodes.map(({ id }) => id);
-  renderInto(
-    'diagram',
-    renderElectionDiagram(
-      buildElectionDiagram(model, leadership, previous),
-      ids,
-      element('diagram').clientWidth,
-    ),
-  );
+  const diagram = buildElectionDiagram(model, leadership, previous);
+  renderInto('diagram', renderElectionDiagram(diagram, ids, element('diagram').clientWidth));
 }
 
 function renderQueueSection(): void {
@@ -193,11 +188,6 @@ function renderQueueSection(): void {
   renderInto('queues-summary', describeQueues(model.queues));
   renderInto('queue-search', renderQueueSearch(''));
   renderInto('queue-table', renderQueues(model.queues.rows));
-}
-
-function renderKeyBrowser(): void {
-  element('store').hidden = !model.hello?.seesKeys;
-  renderInto('keys', renderKeys(model));
 }
 
 /**
@@ -225,6 +215,11 @@ function refreshKeys(): void {
     void queryKeys();
 }
 
+function selectKey(key: string | null): void {
+  selection.key = key;
+  void queryKeys();
+}
+
 const ACTIONS: Readonly<Record<string, (data: DOMStringMap) => void>> = {
   span: ({ ms }) => {
     selection.span = Number(ms);
@@ -234,14 +229,8 @@ const ACTIONS: Readonly<Record<string, (data: DOMStringMap) => void>> = {
     selection.term = Number(term);
     element('election').scrollIntoView({ block: 'nearest', behavior: 'smooth' });
   },
-  key: ({ key }) => {
-    selection.key = key ?? null;
-    void queryKeys();
-  },
-  close: () => {
-    selection.key = null;
-    void queryKeys();
-  },
+  key: ({ key }) => selectKey(key ?? null),
+  close: () => selectKey(null),
 };
 
 document.addEventListener('click', ({ target }) => {

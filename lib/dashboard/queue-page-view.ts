@@ -50,19 +50,19 @@ function renderFigures(page: QueuePage, { info }: Listing): TemplateResult {
     [formatBytes(info.bytes), `of ${formatBytes(info.maxBytes)}`],
     ...describeRate(info.rateLimit, 'rate limit'),
     ...describeRate(info.rateLimitPerGroup, 'rate limit for each group'),
-    ...(info.maxRunning ? [[formatInteger(info.maxRunning), 'limit of running jobs']] : []),
-    ...(info.maxRunningPerGroup
-      ? [[formatInteger(info.maxRunningPerGroup), 'limit for each group']]
-      : []),
-    ...(info.held ? [[formatInteger(info.held), 'held by their groups']] : []),
-    ...(info.suspects
-      ? [[formatInteger(info.suspects), info.suspects === 1 ? 'suspect' : 'suspects']]
-      : []),
-    ...(info.crashed ? [[formatInteger(info.crashed), 'dead after crashes']] : []),
+    ...describeCount(info.maxRunning, 'limit of running jobs'),
+    ...describeCount(info.maxRunningPerGroup, 'limit for each group'),
+    ...describeCount(info.held, 'held by their groups'),
+    ...describeCount(info.suspects, info.suspects === 1 ? 'suspect' : 'suspects'),
+    ...describeCount(info.crashed, 'dead after crashes'),
   ];
   return html`<div class="figures">
     ${figures.map(([value, label]) => html`<div class="figure"><b>${value}</b><span>${label}</span></div>`)}
   </div>`;
+}
+
+function describeCount(count: number | null | undefined, label: string): readonly string[][] {
+  return count ? [[formatInteger(count), label]] : [];
 }
 
 function describeRate(limit: Listing['info']['rateLimit'], label: string): readonly string[][] {
@@ -148,30 +148,24 @@ function renderCommands(
   const scope = query.group === null ? '' : ` ${formatGroupOption(query.group)}`;
   const { paused, dead } = group ?? info;
   const noun = scope ? 'the jobs of this group' : 'jobs';
-  const actions: readonly (readonly [description: string, options: string])[] = [
+  const actions: (readonly [description: string, options: string])[] = [
     paused
       ? [`Deliver ${noun} again`, `--resume${scope}`]
       : [`Stop delivering ${noun}`, `--pause${scope}`],
-    // A real ID would change under the cursor, and could make a user remove the wrong job.
-    ...(jobs.length > 0
-      ? ([
-          ['Show a whole job', '--get ID'],
-          ['Remove a job', '--remove ID'],
-        ] as const)
-      : []),
-    ...(dead > 0
-      ? ([
-          ['Retry one dead letter', '--retry ID'],
-          [`Retry ${formatCount(dead, 'dead letter')}`, `--retry-dead${scope}`],
-        ] as const)
-      : []),
-    ...(jobs.some((it) => it.state === 'delayed')
-      ? ([['Make a job ready now', '--promote ID']] as const)
-      : []),
-    ...(isByState(query) && shownState ? [describePurge(shownState)] : []),
-    ...(group ? ([['Remove its waiting and dead jobs', `--purge${scope}`]] as const) : []),
-    ['Change the settings', `--max-attempts ${info.maxAttempts} --backoff ${info.backoff}`],
   ];
+  // A real ID would change under the cursor, and could make a user remove the wrong job.
+  if (jobs.length > 0)
+    actions.push(['Show a whole job', '--get ID'], ['Remove a job', '--remove ID']);
+  if (dead > 0) {
+    actions.push(['Retry one dead letter', '--retry ID']);
+    actions.push([`Retry ${formatCount(dead, 'dead letter')}`, `--retry-dead${scope}`]);
+  }
+  if (jobs.some((it) => it.state === 'delayed'))
+    actions.push(['Make a job ready now', '--promote ID']);
+  if (isByState(query) && shownState) actions.push(describePurge(shownState));
+  if (group) actions.push(['Remove its waiting and dead jobs', `--purge${scope}`]);
+  const settings = `--max-attempts ${info.maxAttempts} --backoff ${info.backoff}`;
+  actions.push(['Change the settings', settings]);
   return html`<section aria-labelledby="commands-title">
     <div class="head"><h2 id="commands-title">Commands</h2><p class="legend">The dashboard is read-only</p></div>
     <dl>${actions.map(([description, options]) => html`<dt>${description}</dt><dd><code>${formatQueueCommand(queue, options, target)}</code></dd>`)}</dl>

@@ -59,13 +59,12 @@ export class CausalOrder {
   receive(message: Message): void {
     const { uid, seq } = message;
     if (seq === undefined) return this.#listener.onMessage(message);
-    const sender = this.#senders.get(uid) ?? {
+    const sender = this.#senders.getOrInsertComputed(uid, () => ({
       processId: parseProcessId(uid),
       seq,
       held: [],
       awaitedChecks: 0,
-    };
-    this.#senders.set(uid, sender);
+    }));
     this.markAlive(uid);
     if (seq > sender.seq + 1)
       this.#listener.onError(

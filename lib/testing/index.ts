@@ -231,14 +231,8 @@ class TestCluster<Node extends TestNode> {
 
   async #startDatabase(id: number, logger: Logger): Promise<DatabaseNode> {
     const clock = { ...realClock, wall: this.#clock.wall };
-    const node = await runNode(
-      this.#config,
-      id,
-      logger,
-      null,
-      {},
-      { clock, secret: this.#secret, hasNewAddress: true },
-    );
+    const options = { clock, secret: this.#secret, hasNewAddress: true };
+    const node = await runNode(this.#config, id, logger, null, {}, options);
     this.#processes.set(id, node);
     return { ...node, id };
   }

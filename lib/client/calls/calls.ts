@@ -1,10 +1,9 @@
 import { OPERATIONS, type OperationName } from '../../protocol/client/operations.ts';
-import { describeValue } from '../../util/describe-value.ts';
 import { RELAYED } from '../common/internal-options.ts';
 import type * as Op from '../common/operations.ts';
 import {
   type Arguments,
-  clientError,
+  invalidValue,
   NO_OPTIONS,
   type RawRequestOptions,
   type RequestOptions,
@@ -123,10 +122,8 @@ export class Calls {
     options: RequestOptions,
   ): Promise<Value | undefined> {
     const { key: _, ...fields } = prepareCall('cas', { key }, options);
-    if (typeof change !== 'function') {
-      const message = `change must be a function, found ${describeValue(change)}`;
-      throw clientError('update', 'BAD_REQUEST', message);
-    }
+    if (typeof change !== 'function')
+      throw invalidValue('update', 'change must be a function', change);
     const deadline = this.deadline('update', options);
     const requests = createUpdateRequests<Value>(this.send, key, fields, deadline);
     return await this.#updater.update(key, change, requests, deadline);

@@ -1,10 +1,10 @@
 import type { Machine } from '../../machine/definition.ts';
 import { decodeResult, encodeInput, type Fields } from '../../machine/messages.ts';
-import { describeValue } from '../../util/describe-value.ts';
 import { RaftmqError } from '../common/error.ts';
 import {
   type Arguments,
   clientError,
+  invalidValue,
   type RawRequestOptions,
   type RequestOptions,
   type Result,
@@ -67,10 +67,8 @@ const DEFAULT_OPTIONS = { builtIn: true } as const;
 
 /** Returns the calls of the machine with this name. The cluster rejects names that it lacks. */
 export function createRemote<Definition>(machine: string, send: Send): RemoteOf<Definition> {
-  if (typeof machine !== 'string' || machine === '') {
-    const message = `the name must be a non-empty string, found ${describeValue(machine)}`;
-    throw clientError('machine', 'BAD_REQUEST', message);
-  }
+  if (typeof machine !== 'string' || machine === '')
+    throw invalidValue('machine', 'the name must be a non-empty string', machine);
   const [commands, queries] = (['call', 'query'] as const).map((op) => {
     const calls = new Map<string, Call>();
     const get = (_: object, name: string | symbol): Call | undefined => {

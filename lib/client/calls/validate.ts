@@ -24,12 +24,7 @@ import {
   type OperationSpec,
   takesMemberIdOnly,
 } from '../../protocol/client/operations.ts';
-import {
-  JOB_OPTIONS,
-  JOB_STATES,
-  type JobState,
-  QUEUE_SETTINGS,
-} from '../../protocol/client/queue-fields.ts';
+import { JOB_OPTIONS, JOB_STATES, QUEUE_SETTINGS } from '../../protocol/client/queue-fields.ts';
 import {
   isQueueName,
   JOB_RESULT_FIELDS,
@@ -37,7 +32,6 @@ import {
   QUEUE_NAME_BYTES_MAX,
   REASON_BYTES_MAX,
   RELEASE_KINDS,
-  type ReleaseKind,
 } from '../../protocol/client/queue-operations.ts';
 import { packNamed } from '../../protocol/msgpack/encode.ts';
 import { appendFast } from '../../protocol/msgpack/fast-write.ts';
@@ -49,6 +43,7 @@ import {
   type Arguments,
   clientError,
   describeEncodingError,
+  invalidValue,
   NO_OPTIONS,
 } from '../common/request.ts';
 import {
@@ -91,10 +86,7 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
     expected: `a string of 1 to ${KEY_BYTES_MAX} bytes`,
     accepts: (key) => key !== '' && isString(key, KEY_BYTES_MAX),
   },
-  bound: {
-    expected: `a string of at most ${BOUND_BYTES_MAX} bytes`,
-    accepts: (bound) => isString(bound, BOUND_BYTES_MAX),
-  },
+  bound: stringRule(BOUND_BYTES_MAX),
   value: { expected: 'data that can be stored, such as null', accepts: isStorable },
   expect: {
     expected:
@@ -112,10 +104,7 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
     accepts: (by) => (typeof by === 'bigint' ? isInt64(by) : Number.isSafeInteger(by)),
   },
   boolean: { expected: 'true or false', accepts: (flag) => typeof flag === 'boolean' },
-  mode: {
-    expected: `one of ${READ_MODES.join(', ')}`,
-    accepts: (mode) => READ_MODES.includes(mode as string),
-  },
+  mode: choiceRule(READ_MODES),
   filter: { expected: 'an array of strings', accepts: Array.isArray },
   quorum: { expected: 'an array of quorum IDs', accepts: Array.isArray },
   endpoint: {
@@ -149,19 +138,18 @@ const RULES: { readonly [Type in Argument['type']]: Rule } = {
   jobResults: listRule(0, JOBS_PER_OPERATION_MAX, (item) =>
     findFieldProblem(item, JOB_RESULT_FIELDS),
   ),
-  releaseKind: {
-    expected: `one of ${RELEASE_KINDS.join(', ')}`,
-    accepts: (kind) => RELEASE_KINDS.includes(kind as ReleaseKind),
-  },
-  jobState: {
-    expected: `one of ${JOB_STATES.join(', ')}`,
-    accepts: (state) => JOB_STATES.includes(state as JobState),
-  },
-  reason: {
-    expected: `a string of at most ${REASON_BYTES_MAX} bytes`,
-    accepts: (reason) => isString(reason, REASON_BYTES_MAX),
-  },
+  releaseKind: choiceRule(RELEASE_KINDS),
+  jobState: choiceRule(JOB_STATES),
+  reason: stringRule(REASON_BYTES_MAX),
 };
+
+function choiceRule(choices: readonly unknown[]): Rule {
+  return { expected: `one of ${choices.join(', ')}`, accepts: (it) => choices.includes(it) };
+}
+
+function stringRule(bytes: number): Rule {
+  return { expected: `a string of at most ${bytes} bytes`, accepts: (it) => isString(it, bytes) };
+}
 
 function objectRule(expected: string): Rule {
   return {
@@ -402,17 +390,13 @@ export function checkOptions(
 ): void {
   if (!isOptionsObject(options)) {
     const example = `{ ${names.slice(0, 2).join(', ')} }`;
-    throwIf(
-      op,
-      `the options must be an object such as ${example}, found ${describeValue(options)}`,
-    );
-    return;
+    throw invalidValue(op, `the options must be an object such as ${example}`, options);
   }
   const [unknownOption] = findUnknownOptions(options, names);
   if (unknownOption) throwIf(op, (hints && findHint(options, hints)) ?? unknownOption);
   const { signal } = options;
   if (signal != null && !isAbortSignal(signal))
-    throwIf(op, `signal must be an AbortSignal, found ${describeValue(signal)}`);
+    throw invalidValue(op, 'signal must be an AbortSignal', signal);
 }
 
 /**
@@ -430,9 +414,8 @@ export function checkArgument(op: string, name: string, value: unknown, argument
 export function checkCloseOptions(options: { readonly waitMs?: number | undefined }): number {
   checkOptions('close', options, ['waitMs']);
   const waitMs = options.waitMs ?? 0;
-  const isValid = typeof waitMs === 'number' && !Number.isNaN(waitMs);
-  throwIf('close', isValid ? null : `waitMs must be a number, found ${describeValue(waitMs)}`);
-  return waitMs;
+  if (typeof waitMs === 'number' && !Number.isNaN(waitMs)) return waitMs;
+  throw invalidValue('close', 'waitMs must be a number', waitMs);
 }
 
 const NO_BYTES = new Uint8Array(0);
@@ -463,8 +446,7 @@ function throwIf(op: string, problem: Problem): void {
  * @throws {RaftmqError} With code `BAD_REQUEST`.
  */
 export function checkRawArguments(op: string, args: Arguments, isBuiltIn: boolean): void {
-  const problem = findRawProblem(op, args ?? {}, isBuiltIn);
-  if (problem !== null) throw clientError(op, 'BAD_REQUEST', problem);
+  throwIf(op, findRawProblem(op, args ?? {}, isBuiltIn));
 }
 
 function findRawProblem(op: string, args: Arguments, isBuiltIn: boolean): string | null {

@@ -1,3 +1,5 @@
+import type { RaftmqError } from './error.ts';
+import { clientError } from './request.ts';
 import { Revocations } from './revocations.ts';
 
 /**
@@ -47,4 +49,8 @@ export async function finishJobsOf(client: object, waitMs: number, scope: JobSco
 
 export function describeClosed(closure?: Closure, message = 'the client is closed'): string {
   return closure?.reason ? `${message}, because ${closure.reason}` : message;
+}
+
+export function clientClosed(op: string, closure: Closure | undefined): RaftmqError {
+  return clientError(op, 'CLOSED', describeClosed(closure));
 }

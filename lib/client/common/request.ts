@@ -1,4 +1,5 @@
 import { TIMEOUT_MS_MAX } from '../../protocol/client/request.ts';
+import { describeValue } from '../../util/describe-value.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts';
 import type { ANY_VERSION, RELAYED } from './internal-options.ts';
 
@@ -99,6 +100,11 @@ export function clientError(
   message: string,
 ): RaftmqError {
   return new RaftmqError(op, clientErrorReply(code, message));
+}
+
+/** Creates the error for a value that breaks `rule`, such as `the handler must be a function`. */
+export function invalidValue(op: string, rule: string, value: unknown): RaftmqError {
+  return clientError(op, 'BAD_REQUEST', `${rule}, found ${describeValue(value)}`);
 }
 
 export function describeEncodingError(reason: unknown): string {

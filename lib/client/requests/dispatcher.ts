@@ -6,7 +6,7 @@ import {
   isInvalid,
 } from '../../protocol/client/request.ts';
 import { isSkippedBehind } from '../../protocol/client/sessions.ts';
-import { type Closure, describeClosed } from '../common/closure.ts';
+import { type Closure, clientClosed, describeClosed } from '../common/closure.ts';
 import type { ClientErrorReply } from '../common/error.ts';
 import type { Status } from '../common/operations.ts';
 import type { ClientSettings } from '../common/options.ts';
@@ -107,7 +107,7 @@ export class Dispatcher {
       // If this write fails below, the next one must not follow its predecessor.
       if (chain) chain.lastSeq = () => null;
       const args = toWireArguments(op, callerArgs, options.builtIn === true);
-      if (this.#isClosed) throw clientError(op, 'CLOSED', describeClosed(this.#context.closure));
+      if (this.#isClosed) throw clientClosed(op, this.#context.closure);
       if (signal?.aborted) throw clientError(op, 'ABORTED', ABORTED_MESSAGE);
       const spec = createSpec(this.#defaults, op, args, options, target, resolve);
       if (spec.origin !== 'internal') this.#context.wake();

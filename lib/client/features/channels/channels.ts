@@ -1,14 +1,9 @@
 import { CHANNEL_SEND } from '../../../protocol/channels.ts';
 import { checkOptions, encodeValue, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import { type CallKind, WaitingCall } from '../../calls/waiting-call.ts';
-import { describeClosed } from '../../common/closure.ts';
+import { clientClosed } from '../../common/closure.ts';
 import { resolveSubscribeOptions, type SubscribeOptions } from '../../common/options.ts';
-import {
-  checkTimeout,
-  clientError,
-  NO_OPTIONS,
-  type RequestOptions,
-} from '../../common/request.ts';
+import { checkTimeout, NO_OPTIONS, type RequestOptions } from '../../common/request.ts';
 import type { Coordinator } from '../../requests/coordinator.ts';
 import { createValueLimits, type PendingLimits } from '../../requests/pending-limits.ts';
 import { ChannelSender } from './sender.ts';
@@ -39,7 +34,7 @@ export class Channels {
   /** @throws {RaftmqError} If an argument is invalid, or too many messages are waiting. */
   send(channel: string, value: unknown, options: RequestOptions): Promise<void> {
     const { closure, platform } = this.#coordinator;
-    if (this.#isClosed) throw clientError(CHANNEL_SEND, 'CLOSED', describeClosed(closure));
+    if (this.#isClosed) throw clientClosed(CHANNEL_SEND, closure);
     if (options !== NO_OPTIONS) checkOptions(CHANNEL_SEND, options, REQUEST_OPTIONS);
     checkTimeout(CHANNEL_SEND, options.timeoutMs);
     const encoded = encodeValue(CHANNEL_SEND, value);
@@ -61,8 +56,7 @@ export class Channels {
       onGap: onGap ?? (() => this.#warnAboutGap(channel)),
       rawValues: settings.rawValues,
     });
-    if (this.#isClosed)
-      subscription.fail(clientError('subscribe', 'CLOSED', describeClosed(closure)));
+    if (this.#isClosed) subscription.fail(clientClosed('subscribe', closure));
     if (subscription.hasEnded) return subscription;
     this.getSubscriber().add(channel, subscription);
     return subscription;

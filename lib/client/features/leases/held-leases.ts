@@ -8,8 +8,8 @@ import {
   REQUEST_OPTIONS,
 } from '../../calls/validate.ts';
 import { onAbort } from '../../common/abort.ts';
-import { describeClosed } from '../../common/closure.ts';
-import { clientError, type RequestOptions } from '../../common/request.ts';
+import { clientClosed } from '../../common/closure.ts';
+import type { RequestOptions } from '../../common/request.ts';
 import { waitForCleanup } from '../../time/clock.ts';
 import type { FeatureEnvironment } from './environment.ts';
 import { KeepAliveLease } from './keep-alive-lease.ts';
@@ -67,7 +67,7 @@ export class HeldLeases {
   }
 
   #checkOpen(op: string): void {
-    if (this.#isClosed) throw clientError(op, 'CLOSED', describeClosed(this.#context.closure));
+    if (this.#isClosed) throw clientClosed(op, this.#context.closure);
   }
 
   /** Keeps `held` until it has ended and its lease was revoked. */

@@ -1,6 +1,6 @@
 import { OPERATIONS } from '../../../protocol/client/operations.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
-import { describeClosed } from '../../common/closure.ts';
+import { clientClosed } from '../../common/closure.ts';
 import { ABORTED_MESSAGE, clientError } from '../../common/request.ts';
 import { TIMER_MS_MAX } from '../../time/clock.ts';
 import { startWait } from '../../time/wait.ts';
@@ -49,7 +49,7 @@ export async function runWait<T>(
   const stop = startWait(clock, { timeoutMs, signal, closed }, (end) => {
     if (end === 'TIMEOUT')
       ended.abort(clientError(op, end, findVersionError?.()?.message ?? describeTimeout()));
-    else if (end === 'CLOSED') ended.abort(clientError(op, end, describeClosed(closure)));
+    else if (end === 'CLOSED') ended.abort(clientClosed(op, closure));
     else ended.abort(isLock ? signal?.reason : clientError(op, end, ABORTED_MESSAGE));
   });
   try {

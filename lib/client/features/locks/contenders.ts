@@ -1,6 +1,5 @@
-import { describeClosed } from '../../common/closure.ts';
+import { clientClosed } from '../../common/closure.ts';
 import { hasCode, isTransient } from '../../common/error-policy.ts';
-import { clientError } from '../../common/request.ts';
 import { RELEASE_WAIT_MS_MAX, waitAtMost, waitForCleanup } from '../../time/clock.ts';
 import type { FeatureEnvironment } from '../leases/environment.ts';
 import { Contender, type ContenderSpec } from './contender.ts';
@@ -38,7 +37,7 @@ export class Contenders {
 
   /** @throws {RaftmqError} With code `CLOSED` if the client is closed. */
   checkOpen(op: string): void {
-    if (this.#isClosed) throw clientError(op, 'CLOSED', describeClosed(this.context.closure));
+    if (this.#isClosed) throw clientClosed(op, this.context.closure);
   }
 
   /** @param retries Whether the contender sits through outages. */
@@ -74,7 +73,7 @@ export class Contenders {
   /** Releases all contenders, and waits a bounded time for their keys to be deleted. */
   async close(isJoining: () => boolean = () => false): Promise<void> {
     this.#isClosed = true;
-    const reason = clientError('lock', 'CLOSED', describeClosed(this.context.closure));
+    const reason = clientClosed('lock', this.context.closure);
     // Waiters leave first, newest first, so that none of them moves to the head of its queue.
     const contenders = [...this.#unfinished].reverse();
     for (const contender of contenders) if (contender.state === 'waiting') contender.stop(reason);

@@ -1,8 +1,7 @@
-import { describeValue } from '../../../util/describe-value.ts';
 import { abortable, onAbort } from '../../common/abort.ts';
 import { hasCode } from '../../common/error-policy.ts';
 import type { RangeResult } from '../../common/operations.ts';
-import { clientError } from '../../common/request.ts';
+import { invalidValue } from '../../common/request.ts';
 import { retry } from '../../time/retry.ts';
 import { DEFAULT_TTL_MS, runWait, type WaitOptions } from '../leases/wait-options.ts';
 import type { Contender } from './contender.ts';
@@ -21,10 +20,8 @@ export class WaitQueue {
 
   /** @throws {RaftmqError} If `name` cannot be part of a key. */
   constructor(contenders: Contenders, kind: string, name: string) {
-    if (typeof name !== 'string' || name === '' || !name.isWellFormed()) {
-      const message = `the name must be a non-empty, well-formed string, found ${describeValue(name)}`;
-      throw clientError(kind, 'BAD_REQUEST', message);
-    }
+    if (typeof name !== 'string' || name === '' || !name.isWellFormed())
+      throw invalidValue(kind, 'the name must be a non-empty, well-formed string', name);
     this.#contenders = contenders;
     this.#kind = kind;
     // Slashes are escaped, so the prefix of one name never matches the keys of another.

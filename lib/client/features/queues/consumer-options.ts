@@ -1,8 +1,7 @@
 import { OPERATIONS } from '../../../protocol/client/operations.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../../protocol/client/queue-operations.ts';
-import { describeValue } from '../../../util/describe-value.ts';
 import { checkArgument, checkCloseOptions, checkOptions } from '../../calls/validate.ts';
-import { clientError } from '../../common/request.ts';
+import { invalidValue } from '../../common/request.ts';
 import { TIMER_MS_MAX } from '../../time/clock.ts';
 import type { ConsumerSpec } from './consumer.ts';
 import type { JobsOptions, WorkOptions } from './types.ts';
@@ -39,10 +38,8 @@ export function resolveConsumerOptions(
   const names = ['concurrency', ...(method === 'work' ? ['prefetch'] : []), 'ttlMs', 'onError'];
   checkOptions(method, options, [...names, ownOption], HINTS);
   const onError = options.onError ?? null;
-  if (onError !== null && typeof onError !== 'function') {
-    const message = `onError must be a function, found ${describeValue(onError)}`;
-    throw clientError(method, 'BAD_REQUEST', message);
-  }
+  if (onError !== null && typeof onError !== 'function')
+    throw invalidValue(method, 'onError must be a function', onError);
   const [concurrency, ttlMs] = [options.concurrency ?? 1, options.ttlMs ?? TTL_MS_DEFAULT];
   checkArgument(method, 'concurrency', concurrency, CONCURRENCY);
   checkArgument(method, 'ttlMs', ttlMs, TTL);

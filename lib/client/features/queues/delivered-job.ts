@@ -2,7 +2,7 @@ import type { TakenJob } from '../../../protocol/client/queue-fields.ts';
 import { renameStepTimes } from '../../calls/ttl.ts';
 import { checkCall, checkOptions, encodeValue } from '../../calls/validate.ts';
 import { NO_OPTIONS } from '../../common/request.ts';
-import { resolveDelay } from './delay.ts';
+import { resolveDelay } from './options.ts';
 import type { Outcome, Release } from './outcome.ts';
 import { describeReason } from './reason.ts';
 import type { Job } from './types.ts';

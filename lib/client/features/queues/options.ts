@@ -2,6 +2,7 @@
 import { excludeRemoval, moveToFront } from '../../../protocol/client/field-spec.ts';
 import type { Argument, ArgumentTable } from '../../../protocol/client/operations.ts';
 import {
+  DELAY_MS_MAX,
   JOB_OPTIONS,
   QUEUE_SETTINGS,
   type WireOptions,
@@ -16,8 +17,13 @@ import {
 } from '../../calls/job-options.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import { isOptionsObject } from '../../common/options.ts';
-import { type Arguments, checkTimeout, clientError, NO_OPTIONS } from '../../common/request.ts';
-import { resolveDelay } from './delay.ts';
+import {
+  type Arguments,
+  checkTimeout,
+  clientError,
+  invalidValue,
+  NO_OPTIONS,
+} from '../../common/request.ts';
 import type { PublishOptions } from './types.ts';
 
 /** The arguments of `queue.publish` that the options of a job set. Defaults are left undefined. */
@@ -116,6 +122,13 @@ function resolveMap(setting: string, map: Arguments, fields: ArgumentTable): Arg
     return [name, value ?? undefined];
   });
   return Object.fromEntries(entries);
+}
+
+/** Rounds a delay up, because a random one usually has a fraction. */
+export function resolveDelay(op: string, delayMs: unknown, name = 'delayMs'): number {
+  const ms = typeof delayMs === 'bigint' ? Number(delayMs) : delayMs;
+  if (typeof ms === 'number' && ms >= 0 && ms <= DELAY_MS_MAX) return Math.ceil(ms);
+  throw invalidValue(op, `${name} must be a number from 0 to ${DELAY_MS_MAX}`, delayMs);
 }
 
 /** Returns the key of an argument such as `{ key: 'a' }`. */

@@ -1,20 +1,23 @@
 import type { QueueSummary, WireRecord } from '../../../protocol/client/queue-fields.ts';
 import { QUEUE_OPERATIONS, removeFrames } from '../../../protocol/client/queue-operations.ts';
-import { describeValue } from '../../../util/describe-value.ts';
 import type { Inlined } from '../../../util/inlined.ts';
 import { readPages } from '../../calls/pages.ts';
 import { checkArgument, checkOptions, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import type { ItemStream } from '../../common/item-stream.ts';
 import type { ReadOptions } from '../../common/operations.ts';
 import { isOptionsObject } from '../../common/options.ts';
-import { clientError, NO_OPTIONS, type RequestOptions, type Result } from '../../common/request.ts';
+import {
+  invalidValue,
+  NO_OPTIONS,
+  type RequestOptions,
+  type Result,
+} from '../../common/request.ts';
 import { byIds, planPurge, planRetry, runInPages } from './bulk.ts';
 import { resolveConsumerOptions, resolveJobTimeout } from './consumer-options.ts';
-import { resolveDelay } from './delay.ts';
 import { waitUntilIdle } from './idle.ts';
 import { JobStream } from './job-stream.ts';
 import { checkGroup, listGroups, listJobs } from './listing.ts';
-import { rejectBareKey, resolveKey, resolveSettings } from './options.ts';
+import { rejectBareKey, resolveDelay, resolveKey, resolveSettings } from './options.ts';
 import type { Queues } from './queues.ts';
 import { toGroupInfo, toJobRecord, toQueueInfo, toQueueSettings } from './records.ts';
 import { waitForResult } from './result-wait.ts';
@@ -60,10 +63,8 @@ export class Queue<Value = unknown> {
     handler: (job: Types.Job<Value>) => unknown,
     options: Types.WorkOptions<Value> = {},
   ): Worker {
-    if (typeof handler !== 'function') {
-      const message = `the handler must be a function, found ${describeValue(handler)}`;
-      throw clientError('work', 'BAD_REQUEST', message);
-    }
+    if (typeof handler !== 'function')
+      throw invalidValue('work', 'the handler must be a function', handler);
     const spec = resolveConsumerOptions(
       'work',
       this.name,

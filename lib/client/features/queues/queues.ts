@@ -2,16 +2,10 @@ import type { OperationName } from '../../../protocol/client/operations.ts';
 import { TIMEOUT_MS_DEFAULT } from '../../../protocol/client/request.ts';
 import { type Calls, prepareCall } from '../../calls/calls.ts';
 import { encodeValue } from '../../calls/validate.ts';
-import { describeClosed } from '../../common/closure.ts';
+import { clientClosed, describeClosed } from '../../common/closure.ts';
 import { RaftmqError } from '../../common/error.ts';
 import type { ClientSettings } from '../../common/options.ts';
-import {
-  type Arguments,
-  clientError,
-  type RequestOptions,
-  type Result,
-  type SubmitOptions,
-} from '../../common/request.ts';
+import type { Arguments, RequestOptions, Result, SubmitOptions } from '../../common/request.ts';
 import type { SkipListener } from '../../platform/test-clock.ts';
 import { createValueLimits, type PendingLimits } from '../../requests/pending-limits.ts';
 import { TIMER_MS_MAX, waitAtMost, waitForCleanup } from '../../time/clock.ts';
@@ -144,7 +138,7 @@ export class Queues implements SkipListener {
   }
 
   checkOpen(op: string): void {
-    if (this.#isClosed) throw clientError(op, 'CLOSED', describeClosed(this.environment.closure));
+    if (this.#isClosed) throw clientClosed(op, this.environment.closure);
   }
 
   /** Returns the jobs of all workers to their queues, and waits a bounded time for that. */

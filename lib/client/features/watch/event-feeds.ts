@@ -1,7 +1,6 @@
 import { decodeEvent, progressTopic } from '../../../protocol/events.ts';
-import { describeClosed } from '../../common/closure.ts';
+import { clientClosed } from '../../common/closure.ts';
 import type { EventsOptions } from '../../common/options.ts';
-import { clientError } from '../../common/request.ts';
 import type { Coordinator } from '../../requests/coordinator.ts';
 import { MemberFeeds } from '../feeds/member-feeds.ts';
 import { NodeFeed } from '../feeds/node-feed.ts';
@@ -27,7 +26,7 @@ export class EventFeeds extends MemberFeeds<EventFeed> {
   open(topics: string | readonly string[], options: EventsOptions): EventStream {
     const { settings, closure } = this.coordinator;
     const stream = new ActiveEventStream(topics, options, settings.rawValues);
-    if (this.#isClosed) stream.fail(clientError('events', 'CLOSED', describeClosed(closure)));
+    if (this.#isClosed) stream.fail(clientClosed('events', closure));
     if (!stream.hasEnded) this.#add(stream);
     return stream;
   }

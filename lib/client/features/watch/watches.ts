@@ -1,6 +1,6 @@
 import type { Selector } from '../../../protocol/selectors.ts';
 import { onAbort } from '../../common/abort.ts';
-import { type Closure, describeClosed } from '../../common/closure.ts';
+import { type Closure, clientClosed } from '../../common/closure.ts';
 import { RaftmqError } from '../../common/error.ts';
 import { isFatal } from '../../common/error-policy.ts';
 import type { Change, Member, MembersResult } from '../../common/operations.ts';
@@ -9,7 +9,7 @@ import {
   resolveWatchOptions,
   type WatchOptions,
 } from '../../common/options.ts';
-import { type Arguments, clientError, type Result } from '../../common/request.ts';
+import type { Arguments, Result } from '../../common/request.ts';
 import type { ClientAuth } from '../../platform/auth.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { type ClientClock, every } from '../../time/clock.ts';
@@ -118,8 +118,7 @@ export class WatchManager {
     const { signal } = settings;
     const watch: ActiveWatch = new ActiveWatch(settings, () => this.#sendNextQuery(watch));
     const close = (): void => watch.close();
-    if (this.#isClosed)
-      watch.fail(clientError('watch', 'CLOSED', describeClosed(this.#context.closure)));
+    if (this.#isClosed) watch.fail(clientClosed('watch', this.#context.closure));
     else if (signal?.aborted) close();
     else {
       const stopListening = signal && onAbort(signal, close);

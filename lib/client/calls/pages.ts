@@ -52,13 +52,3 @@ export async function* readPages<Cursor, Page>(
     yield page;
   }
 }
-
-/** Returns the items of all pages. */
-export async function collect<Page, Item>(
-  pages: AsyncIterable<Page>,
-  itemsOf: (page: Page) => readonly Item[],
-): Promise<Item[]> {
-  const lists: (readonly Item[])[] = [];
-  for await (const page of pages) lists.push(itemsOf(page));
-  return lists.flat();
-}

@@ -117,11 +117,9 @@ export class Updater {
   #passTurn(key: string, outage: RaftmqError | null): void {
     const queue = this.#queues.get(key);
     const [next] = queue ?? [];
-    if (next === undefined) this.#queues.delete(key);
-    else {
-      queue?.delete(next);
-      next(outage);
-    }
+    if (next === undefined) return void this.#queues.delete(key);
+    queue?.delete(next);
+    next(outage);
   }
 }
 

@@ -12,11 +12,8 @@ const registrations = new WeakMap<AbortSignal, Set<Registration>>();
  * more than ten listeners, and takes linear time to add each one.
  */
 export function onAbort(signal: AbortSignal, callback: () => void): () => void {
-  const registered = registrations.get(signal) ?? new Set();
-  if (registered.size === 0) {
-    registrations.set(signal, registered);
-    signal.addEventListener('abort', runCallbacks);
-  }
+  const registered = registrations.getOrInsertComputed(signal, () => new Set());
+  if (registered.size === 0) signal.addEventListener('abort', runCallbacks);
   const registration = { callback };
   registered.add(registration);
   return () => {

@@ -45,8 +45,7 @@ export abstract class PullStream<T> implements ItemStream<T> {
   /** Whether an item goes only to the first observer, because it must not be handled twice. */
   protected readonly isExclusive: boolean = false;
   /** All waiting calls share one promise. */
-  #woken: Promise<void> | null = null;
-  #resume: (() => void) | null = null;
+  #woken: PromiseWithResolvers<void> | null = null;
   #listeners: readonly Listener<T>[] = [];
 
   constructor() {
@@ -65,8 +64,7 @@ export abstract class PullStream<T> implements ItemStream<T> {
 
   /** Makes a waiting consumer call `take` again. */
   wake(): void {
-    this.#resume?.();
-    this.#resume = null;
+    this.#woken?.resolve();
     this.#woken = null;
   }
 
@@ -161,10 +159,8 @@ export abstract class PullStream<T> implements ItemStream<T> {
   }
 
   #waitForWake(): Promise<void> {
-    this.#woken ??= new Promise((resume) => {
-      this.#resume = resume;
-    });
-    return this.#woken;
+    this.#woken ??= Promise.withResolvers();
+    return this.#woken.promise;
   }
 }
 

@@ -193,15 +193,11 @@ export class ConnectionSet {
     return connection;
   }
 
-  #byId(id: number | null): Connection | null {
-    if (id === null) return null;
-    return (
-      [...this.#connections].find((connection) => connection.id === id && !connection.isRemoved) ??
-      null
-    );
+  #byId(id: number): Connection | undefined {
+    return this.#connections.values().find((it) => it.id === id && !it.isRemoved);
   }
 
-  #byEndpoint(endpoint: string): Connection | null {
-    return [...this.#connections].find((connection) => connection.endpoint === endpoint) ?? null;
+  #byEndpoint(endpoint: string): Connection | undefined {
+    return this.#connections.values().find((it) => it.endpoint === endpoint);
   }
 }

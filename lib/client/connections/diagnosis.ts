@@ -39,7 +39,7 @@ export class Diagnosis {
   get fatalError(): ClientErrorReply | null {
     const keyProblem = !this.#directory?.isKeyPending && this.#directory?.keyProblem;
     if (keyProblem) return clientErrorReply('UNAUTHORIZED', keyProblem);
-    const members = [...this.#pool.connections.all].filter((it) => !it.isRemoved && isTrusted(it));
+    const members = [...this.#pool.connections.all].filter(isTrustedMember);
     const authFailure = this.#authFailure(members);
     if (authFailure !== null) return authFailure;
     const foreign = this.#foreignNodes();
@@ -101,23 +101,14 @@ export class Diagnosis {
   }
 
   #foreignNodes(): readonly Connection[] {
-    return this.#pool.connections
-      .connected()
-      .filter(
-        (connection) =>
-          connection.clusterMatch === 'different' && !connection.isRemoved && isTrusted(connection),
-      );
+    const connected = this.#pool.connections.connected();
+    return connected.filter((it) => it.clusterMatch === 'different' && isTrustedMember(it));
   }
 
   /** Describes the cluster that the client expects and the ones that it found instead. */
   #describeClusterMismatch(foreign: readonly Connection[]): string {
-    const found = groupEndpoints(
-      foreign.map((connection) => [
-        formatCluster(connection.cluster as ClusterIdentity),
-        connection.endpoint,
-      ]),
-    );
-    const descriptions = found.map(([name, endpoints]) => `found ${name} at ${endpoints}`);
+    const found = Map.groupBy(foreign, ({ cluster }) => formatCluster(cluster as ClusterIdentity));
+    const descriptions = [...found].map(([name, at]) => `found ${name} at ${formatEndpoints(at)}`);
     return `this client expects ${formatCluster(this.#pool.cluster)}, but ${descriptions.join('; ')}`;
   }
 }
@@ -126,22 +117,12 @@ export class Diagnosis {
  * Whether the endpoint says anything about the client's cluster. A discovered address that has
  * never led there may mean something else on this host.
  */
-function isTrusted({ isSeed, hasMatched }: Connection): boolean {
-  return isSeed || hasMatched;
+function isTrustedMember({ isRemoved, isSeed, hasMatched }: Connection): boolean {
+  return !isRemoved && (isSeed || hasMatched);
 }
 
-/** Groups endpoints by label, and joins each group into a comma-separated list. */
-export function groupEndpoints(
-  pairs: readonly (readonly [label: string, endpoint: string])[],
-): (readonly [label: string, endpoints: string])[] {
-  return [...new Set(pairs.map(([label]) => label))].map((label) => {
-    const matching = pairs.filter((pair) => pair[0] === label);
-    return [label, matching.map(([, endpoint]) => endpoint).join(', ')];
-  });
-}
-
-function formatEndpoints(connections: Iterable<Connection>): string {
-  return [...connections].map(({ endpoint }) => endpoint).join(', ');
+export function formatEndpoints(nodes: Iterable<{ readonly endpoint: string }>): string {
+  return [...nodes].map(({ endpoint }) => endpoint).join(', ');
 }
 
 function formatCluster({ name, clusterId }: ClusterIdentity): string {

@@ -92,8 +92,7 @@ export class NodePool implements ClusterFacts {
   }
 
   get hasServingNode(): boolean {
-    for (const node of this.connections.all) if (canServe(node)) return true;
-    return false;
+    return this.connections.all.values().some(canServe);
   }
 
   connected(): Connection[] {
@@ -159,9 +158,7 @@ export class NodePool implements ClusterFacts {
 
   /** Whether some available node had a leader at the time of its last status. */
   get canReachLeader(): boolean {
-    for (const node of this.connections.all)
-      if (isAvailable(node) && node.leaderId !== null) return true;
-    return false;
+    return this.connections.all.values().some((it) => isAvailable(it) && it.leaderId !== null);
   }
 
   /** Whether a node is available, or has at least replied within this time. */

@@ -4,7 +4,7 @@ import { type ClientErrorReply, clientErrorReply } from '../common/error.ts';
 import type { Platform } from '../platform/platform.ts';
 import type { UnreachableReason } from '../platform/probe.ts';
 import type { Connection } from './connection.ts';
-import { groupEndpoints } from './diagnosis.ts';
+import { formatEndpoints } from './diagnosis.ts';
 import { isAvailable } from './node-choice.ts';
 import type { NodePool } from './nodes.ts';
 
@@ -101,27 +101,25 @@ function createOutageError(
   voterCount: number,
   isBootstrapping: boolean,
 ): ClientErrorReply {
-  const reasons = groupEndpoints(missing.map(({ reason, endpoint }) => [reason, endpoint]))
-    .map(([reason, endpoints]) => reason.replace('{at}', endpoints))
+  const reasons = [...Map.groupBy(missing, ({ reason }) => reason)]
+    .map(([reason, nodes]) => reason.replace('{at}', formatEndpoints(nodes)))
     .join('; ');
   const availableCount = voterCount - missing.length;
   if (availableCount === 0)
     return clientErrorReply('UNREACHABLE', `no node could be reached: ${reasons}`);
-  if (isBootstrapping) {
-    const ids = missing.map(({ id, endpoint }) => id ?? endpoint).join(', ');
-    return clientErrorReply('NO_LEADER', `${describeBootstrapWait(ids)}; ${reasons}`);
-  }
+  const ids = missing.map(({ id, endpoint }) => id ?? endpoint);
+  if (isBootstrapping)
+    return clientErrorReply('NO_LEADER', `${describeBootstrapWait(ids.join(', '))}; ${reasons}`);
   const quorumSize = majority(voterCount);
   const availability = `${availableCount} of ${voterCount} nodes ${availableCount === 1 ? 'is' : 'are'} available`;
   const message =
     `${availability}, but a quorum requires ${quorumSize}: ` +
-    `start ${formatNodesToStart(missing, quorumSize - availableCount)} (${reasons})`;
+    `start ${formatNodesToStart(ids, quorumSize - availableCount)} (${reasons})`;
   return clientErrorReply('NO_LEADER', message);
 }
 
-function formatNodesToStart(missing: readonly MissingNode[], shortfall: number): string {
-  const ids = missing.map(({ id, endpoint }) => id ?? endpoint);
-  if (missing.length === shortfall) return `node ${ids.join(' and ')}`;
+function formatNodesToStart(ids: readonly (number | string)[], shortfall: number): string {
+  if (ids.length === shortfall) return `node ${ids.join(' and ')}`;
   return shortfall === 1
     ? `node ${ids.join(' or ')}`
     : `${shortfall} of the nodes ${ids.join(', ')}`;

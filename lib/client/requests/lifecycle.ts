@@ -16,7 +16,7 @@ import type { NodePool } from '../connections/nodes.ts';
 import type { Platform } from '../platform/platform.ts';
 import { retryDelayMs } from '../time/retry.ts';
 import { countInflight } from './batches.ts';
-import { findExtension, shortenWait } from './deadlines.ts';
+import { type Extension, findExtension, shortenWait } from './deadlines.ts';
 import { setEarlier } from './frames.ts';
 import { CallOrder, type OrderSupport } from './order/call-order.ts';
 import {
@@ -82,8 +82,7 @@ export class RequestLifecycle {
   readonly session: SessionManager;
   readonly queue: SendQueue;
   readonly #platform: Platform;
-  readonly #silenceMs: number;
-  readonly #takeover: NodePool['takeover'];
+  readonly #findExtension: (pending: ClientRequest) => Extension | null;
   readonly #context: LifecycleContext;
   /** The requests that are backing off because no node could serve them. */
   readonly #waitingForLeader = new Set<ClientRequest>();
@@ -98,8 +97,8 @@ export class RequestLifecycle {
   ) {
     const { clock, onError } = platform;
     this.#platform = platform;
-    this.#silenceMs = settings.silenceMs;
-    this.#takeover = nodes.takeover;
+    this.#findExtension = (it) =>
+      findExtension(it, clock.now(), settings.silenceMs, nodes.takeover);
     this.#context = context;
     this.table = new PendingRequests(clock, (pending) => this.#onDeadline(pending));
     this.order = new CallOrder({
@@ -283,12 +282,7 @@ export class RequestLifecycle {
 
   #onDeadline(pending: ClientRequest): void {
     const { explainTimeout } = this.#context;
-    const extension = findExtension(
-      pending,
-      this.#platform.clock.now(),
-      this.#silenceMs,
-      this.#takeover,
-    );
+    const extension = this.#findExtension(pending);
     if (extension === null) return this.fail(pending, explainTimeout(pending));
     this.table.setDeadline(pending, extension.ms);
     if (extension.reason === 'grace') pending.isOverdue = true;

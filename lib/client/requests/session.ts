@@ -329,13 +329,12 @@ export class SessionManager {
         current.trustedUntilMs = trustUntil();
       this.#renewOrClose(current).catch(this.#context.onError);
     };
-    const settled = new Set<number>();
     const current: OpenSession = {
       id,
       nextSeq: early.length + 1,
       acked: 0,
       reportedAcked: 0,
-      settled,
+      settled: new Set(),
       wasUsed: false,
       trustedUntilMs: trustUntil(),
       stopRenewals: every(this.#context.clock, intervalMs, renew),

@@ -35,17 +35,12 @@ export const SYSTEM_CLOCK: ClientClock = {
 };
 
 /** Runs `task` repeatedly, `ms` apart. Returns a function that ends the repetition. */
-export function every(
-  clock: ClientClock,
-  ms: number,
-  task: () => void,
-  keepsAlive = false,
-): () => void {
+export function every(clock: ClientClock, ms: number, task: () => void): () => void {
   const run = (): void => {
-    cancel = clock.after(ms, run, keepsAlive);
+    cancel = clock.after(ms, run);
     task();
   };
-  let cancel = clock.after(ms, run, keepsAlive);
+  let cancel = clock.after(ms, run);
   return () => cancel();
 }
 

@@ -57,8 +57,7 @@ export class Channels {
       rawValues: settings.rawValues,
     });
     if (this.#isClosed) subscription.fail(clientClosed('subscribe', closure));
-    if (subscription.hasEnded) return subscription;
-    this.getSubscriber().add(channel, subscription);
+    if (!subscription.hasEnded) this.getSubscriber().add(channel, subscription);
     return subscription;
   }
 

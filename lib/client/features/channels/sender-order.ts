@@ -24,7 +24,9 @@ export class SenderOrder {
     if (sender === null || number === null) return DELIVER;
     const known = this.#senders.get(sender);
     if (known === undefined) {
-      this.#add(sender, { from: number, next: number + count });
+      this.#senders.set(sender, { from: number, next: number + count });
+      if (this.#senders.size > SENDERS_MAX)
+        this.#senders.delete(this.#senders.keys().next().value as number);
       // The previous message counts as missed only if it was sent to this subscriber.
       return { skip: 0, isGap: moved !== null && moved <= readyForMs };
     }
@@ -35,11 +37,5 @@ export class SenderOrder {
     // arrive after all, they are reported then.
     if (moved === null) known.from = number;
     return { skip: 0, isGap: moved !== null };
-  }
-
-  #add(sender: number, accounted: Accounted): void {
-    this.#senders.set(sender, accounted);
-    if (this.#senders.size > SENDERS_MAX)
-      this.#senders.delete(this.#senders.keys().next().value as number);
   }
 }

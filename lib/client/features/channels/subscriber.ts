@@ -202,6 +202,6 @@ class UnheardNodes {
   }
 }
 
-export function isHeard({ id }: Member, feeds: readonly NodeChannelFeed[]): boolean {
+function isHeard({ id }: Member, feeds: readonly NodeChannelFeed[]): boolean {
   return feeds.some(({ nodeId }) => nodeId === id);
 }

@@ -151,7 +151,8 @@ export class Registration {
     const { signal } = this.#ended;
     const subject = `the registration of the key ${this.#spec.key}`;
     const stall = stalls.track('register', subject);
-    const options = { stall, signal, retries: canPass, delayMs: repairDelayMs };
+    const delayMs = (failures: number): number => backoffMs(failures + 1, REPAIR_INTERVAL_MS);
+    const options = { stall, signal, retries: canPass, delayMs };
     let since: number | null = writtenRev;
     try {
       await retry(clock, options, async (onProgress) => {
@@ -198,8 +199,4 @@ export class Registration {
 /** `register` has checked its arguments, so `BAD_REQUEST` means that the TTL is too short for now. */
 function canPass(reason: unknown): boolean {
   return !isFatal(reason) || hasCode(reason, 'BAD_REQUEST');
-}
-
-function repairDelayMs(failures: number): number {
-  return backoffMs(failures + 1, REPAIR_INTERVAL_MS);
 }

@@ -20,7 +20,8 @@ export class Contenders {
   readonly context: FeatureEnvironment;
   readonly #awaitStart: boolean;
   readonly #unfinished = new Set<Contender>();
-  readonly #joins = new ConcurrencyLimit(JOINS_MAX);
+  /** The joins in flight and those that wait for a turn, by the prefix of their queue. */
+  readonly #joins = new Map<string, { running: number; readonly waiting: Set<() => void> }>();
   readonly #taken = new Set<string>();
   #isClosed = false;
 
@@ -46,11 +47,27 @@ export class Contenders {
     const contender = new Contender(this.context, {
       ...spec,
       retries: (reason, hasJoined) => retries && this.#isRecoverable(reason, hasJoined),
-      limitJoin: (join) => this.#joins.run(spec.prefix, join),
+      limitJoin: (join) => this.#limitJoin(spec.prefix, join),
     });
     this.#unfinished.add(contender);
     void contender.finished.finally(() => this.#unfinished.delete(contender));
     return contender;
+  }
+
+  /** Runs at most `JOINS_MAX` joins of a queue at once, and starts them in order. */
+  async #limitJoin<T>(prefix: string, join: () => Promise<T>): Promise<T> {
+    const joins = this.#joins.getOrInsert(prefix, { running: 0, waiting: new Set() });
+    if (joins.running < JOINS_MAX) joins.running += 1;
+    else await new Promise<void>((start) => joins.waiting.add(start));
+    try {
+      return await join();
+    } finally {
+      const [next] = joins.waiting;
+      if (next) {
+        joins.waiting.delete(next);
+        next();
+      } else if (--joins.running === 0) this.#joins.delete(prefix);
+    }
   }
 
   /** Returns whether the last `tryLock` found this queue occupied. */
@@ -84,33 +101,5 @@ export class Contenders {
     // A deletion completes without this client, but only the reply to a join names the key to delete.
     if (isJoining()) await waitAtMost(clock, RELEASE_WAIT_MS_MAX, Promise.allSettled(ends));
     if (isJoining()) stalls.warn(UNANSWERED_JOIN);
-  }
-}
-
-type Group = { running: number; readonly waiting: Set<() => void> };
-
-/** Limits the number of tasks with the same name that run at once. Tasks start in order. */
-class ConcurrencyLimit {
-  readonly #max: number;
-  readonly #groups = new Map<string, Group>();
-
-  constructor(max: number) {
-    this.#max = max;
-  }
-
-  async run<T>(name: string, task: () => Promise<T>): Promise<T> {
-    const group = this.#groups.get(name) ?? { running: 0, waiting: new Set() };
-    this.#groups.set(name, group);
-    if (group.running < this.#max) group.running += 1;
-    else await new Promise<void>((start) => group.waiting.add(start));
-    try {
-      return await task();
-    } finally {
-      const [next] = group.waiting;
-      if (next) {
-        group.waiting.delete(next);
-        next();
-      } else if (--group.running === 0) this.#groups.delete(name);
-    }
   }
 }

@@ -3,7 +3,7 @@ import { readAll } from '../../calls/read-all.ts';
 import { checkOptions, encodeValue, REQUEST_OPTIONS } from '../../calls/validate.ts';
 import { abortable, interruptible } from '../../common/abort.ts';
 import { hasCode } from '../../common/error-policy.ts';
-import type { Change, KeyValue } from '../../common/operations.ts';
+import type { KeyValue } from '../../common/operations.ts';
 import { type Arguments, clientError, type RequestOptions } from '../../common/request.ts';
 import { retry } from '../../time/retry.ts';
 import { startWait } from '../../time/wait.ts';
@@ -109,8 +109,8 @@ export class Election<Value = unknown> {
     const { client, clock } = this.#contenders.context;
     const deadline = new Deadline(clock, KIND, options);
     const { prefix } = this.#queue;
-    const { leader } = await CandidateList.read(client, prefix, () => deadline.requestOptions());
-    return toLeader(leader);
+    const { byKey } = await readCandidates(client, prefix, () => deadline.requestOptions());
+    return toLeader(findOldest(byKey));
   }
 
   /**
@@ -173,11 +173,15 @@ export class Election<Value = unknown> {
   async *#followLeader(signal: AbortSignal): AsyncGenerator<Candidate | null> {
     const { client } = this.#contenders.context;
     const { prefix } = this.#queue;
-    const candidates = await CandidateList.read(client, prefix, () => ({ signal }));
-    yield candidates.leader;
-    for await (const changes of client.watch({ prefix, since: candidates.at, signal }).batches()) {
-      for (const change of changes) candidates.apply(change);
-      yield candidates.leader;
+    const { byKey, at } = await readCandidates(client, prefix, () => ({ signal }));
+    yield findOldest(byKey);
+    for await (const changes of client.watch({ prefix, since: at, signal }).batches()) {
+      // A `Map` keeps insertion order, and a new key is always the youngest.
+      for (const { key, value, rev, deleted } of changes) {
+        if (deleted) byKey.delete(key);
+        else byKey.set(key, { value, rev, created: byKey.get(key)?.created ?? rev });
+      }
+      yield findOldest(byKey);
     }
   }
 }
@@ -188,36 +192,18 @@ function toLeader<Value>(candidate: Candidate | null): ElectionLeader<Value> | n
 
 type Candidate = Pick<KeyValue, 'value' | 'rev' | 'created'>;
 
-/** The candidates of an election in queue order. Applying a change takes constant time. */
-class CandidateList {
-  /** The revision at which the list was read. */
-  readonly at: number;
-  /** A `Map` keeps insertion order, and a new key is always the youngest. */
-  readonly #byKey: Map<string, Candidate>;
+/** Reads the candidates as of one revision, even if that takes several pages. The oldest comes first. */
+async function readCandidates(
+  client: FeatureRequests,
+  prefix: string,
+  options: () => RequestOptions,
+): Promise<{ readonly byKey: Map<string, Candidate>; readonly at: number }> {
+  const request = (op: string, args: Arguments) => client.request(op, args, options());
+  const { entries, at } = await readAll(request, { prefix });
+  const oldestFirst = entries.toSorted((a, b) => a.created - b.created);
+  return { byKey: new Map(oldestFirst.map((entry) => [entry.key, entry])), at };
+}
 
-  /** Reads the candidates as of one revision, even if that takes several pages. */
-  static async read(
-    client: FeatureRequests,
-    prefix: string,
-    options: () => RequestOptions,
-  ): Promise<CandidateList> {
-    const request = (op: string, args: Arguments) => client.request(op, args, options());
-    const { entries, at } = await readAll(request, { prefix });
-    return new CandidateList(entries, at);
-  }
-
-  private constructor(entries: readonly KeyValue[], at: number) {
-    const oldestFirst = entries.toSorted((a, b) => a.created - b.created);
-    this.#byKey = new Map(oldestFirst.map((entry) => [entry.key, entry]));
-    this.at = at;
-  }
-
-  get leader(): Candidate | null {
-    return this.#byKey.values().next().value ?? null;
-  }
-
-  apply({ key, value, rev, deleted }: Change): void {
-    if (deleted) this.#byKey.delete(key);
-    else this.#byKey.set(key, { value, rev, created: this.#byKey.get(key)?.created ?? rev });
-  }
+function findOldest(byKey: ReadonlyMap<string, Candidate>): Candidate | null {
+  return byKey.values().next().value ?? null;
 }

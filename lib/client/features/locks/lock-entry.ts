@@ -1,5 +1,5 @@
 import type { Deadline } from '../../calls/deadline.ts';
-import { collect, readPages } from '../../calls/pages.ts';
+import { readPages } from '../../calls/pages.ts';
 import { onAbort } from '../../common/abort.ts';
 import type { RaftmqError } from '../../common/error.ts';
 import type {
@@ -217,13 +217,15 @@ export class LockEntry {
     }
   }
 
-  #scan(bounds: Arguments): Promise<readonly KeyValue[]> {
+  async #scan(bounds: Arguments): Promise<readonly KeyValue[]> {
     const pages = readPages(
       bounds,
       (args) => this.#range(args),
       ({ entries, more }) => (more ? { ...bounds, from: `${entries.at(-1)?.key}\0` } : null),
     );
-    return collect(pages, ({ entries }) => entries);
+    const keys: KeyValue[] = [];
+    for await (const { entries } of pages) for (const entry of entries) keys.push(entry);
+    return keys;
   }
 
   #range(args: Arguments): Promise<RangeResult> {

@@ -10,7 +10,6 @@ import {
   type Failure,
   type Outcome,
   type Release,
-  refundsAttempt,
   type Settlement,
 } from './outcome.ts';
 import type { ProgressReporter } from './progress-reporter.ts';
@@ -208,9 +207,8 @@ export class Delivery {
     return decideSettlement(outcome, { abort, hasReadSignal, rejection, maxAttempts, redeliver });
   }
 
-  #execute(settlement: Settlement, result: unknown): Promise<void> {
-    const { action, failure, spaceError } = settlement;
-    const isRefunded = refundsAttempt(settlement);
+  #execute({ action, failure, spaceError }: Settlement, result: unknown): Promise<void> {
+    const isRefunded = typeof action !== 'string' && action.as === 'unused';
     if (failure) this.report(failure.reason, isRefunded);
     if (action === 'ack') return this.settle(null, [], result);
     if (action === 'leave') {

@@ -27,7 +27,6 @@ export function checkGroup(op: string, options: object): void {
     checkArgument(op, 'group', options['group'], { type: 'key' });
 }
 
-/** Implements `Queue.groups`. */
 export async function* listGroups(
   queues: Queues,
   queue: string,

@@ -89,8 +89,3 @@ export function decideSettlement(outcome: Outcome, circumstances: Circumstances)
   if (noticed?.cause === 'lost') return { action: 'leave', failure };
   return { action: { as: 'retry', reason: describeReason(failure.reason) }, failure };
 }
-
-/** Returns whether a settlement returns the job with its attempt. */
-export function refundsAttempt({ action }: Settlement): boolean {
-  return typeof action !== 'string' && action.as === 'unused';
-}

@@ -227,9 +227,9 @@ export class Publisher {
       for (const job of jobs) job.reject(reason);
       return true;
     }
-    if (batch.isChained && reason.outcome === 'rejected' && policyOf(reason.code).breaksChain)
-      return false;
-    if (jobs.length > 1 && mayBeDueToOneJob(reason)) {
+    const isRejected = reason.outcome === 'rejected';
+    if (isRejected && batch.isChained && policyOf(reason.code).breaksChain) return false;
+    if (isRejected && jobs.length > 1 && policyOf(reason.code).splitsBatch) {
       this.#batchJobsMax = Math.min(this.#batchJobsMax, Math.floor(jobs.length / 2));
       return false;
     }
@@ -260,8 +260,4 @@ export class Publisher {
       if (job.timeoutMs === undefined && job.createdAtMs <= cutoff) job.reject(error);
     }
   }
-}
-
-function mayBeDueToOneJob({ code, outcome }: RaftmqError): boolean {
-  return outcome === 'rejected' && policyOf(code).splitsBatch === true;
 }

@@ -1,7 +1,8 @@
 import { OPERATIONS } from '../../../protocol/client/operations.ts';
 import { checkArgument, checkOptions } from '../../calls/validate.ts';
 import { abortable, interruptible, onAbort } from '../../common/abort.ts';
-import { RaftmqError } from '../../common/error.ts';
+import type { RaftmqError } from '../../common/error.ts';
+import { hasCode } from '../../common/error-policy.ts';
 import type { ItemStream } from '../../common/item-stream.ts';
 import type { WatchOptions } from '../../common/options.ts';
 import { clientError } from '../../common/request.ts';
@@ -44,7 +45,6 @@ type MirrorClient = {
   ): Watch<AnyItem<Value>>;
 };
 
-/** Implements `Mirror`. */
 export class MirrorMap<Value> extends Map<string, Value> {
   readonly #batches: ItemStream<AnyItem<Value>[]>;
   readonly #closed = new AbortController();
@@ -164,8 +164,7 @@ export class MirrorMap<Value> extends Map<string, Value> {
       for await (const batch of this.#batches) this.#apply(batch);
       this.#stop(closedError());
     } catch (reason) {
-      const isClosed = reason instanceof RaftmqError && reason.code === 'CLOSED';
-      if (!isClosed && !this.signal.aborted) this.#failure = { reason };
+      if (!hasCode(reason, 'CLOSED') && !this.signal.aborted) this.#failure = { reason };
       this.#stop(reason);
     }
   }

@@ -44,8 +44,7 @@ export class PrefixGroups {
     for (const group of this.#groups.values())
       if (selector.startsWith(group.start)) return addMember(group, selector);
     const [first = ''] = selector;
-    const similar = (this.#separate.get(first) ?? new Set()).add(selector);
-    this.#separate.set(first, similar);
+    const similar = this.#separate.getOrInsert(first, new Set()).add(selector);
     this.#subscriber.subscribe(selector);
     if (similar.size >= SEPARATE_PREFIXES_MAX) this.#formGroup(similar);
   }

@@ -180,9 +180,10 @@ export class EventSubscriber {
     // If every node takes longer, they may all be far away, so later attempts get more time.
     const timeoutMs = this.#dialCount > QUICK_DIALS_MAX ? FAR_TIMEOUT_MS : CONNECT_TIMEOUT_MS;
     this.#deadlineMs = this.#options.platform.clock.now() + timeoutMs;
+    const topics = [...this.#prefixes].flatMap(topicsFor);
     this.#source = this.#options.platform.subscribe({
       endpoint: next.events,
-      topics: this.#listTopics(),
+      topics: topics.length === 0 ? [] : [WATCH_STATUS_TOPIC, ...topics],
       auth: this.#options.auth,
       onMessage: ([topic, body]) => topic && body && this.#onEvent(topic, body),
       onUp: () => this.#options.onConnected?.(),
@@ -210,11 +211,6 @@ export class EventSubscriber {
     for (const prefixRange of extractPrefixRanges(decoded, body.length)) {
       if (this.#prefixes.has(prefixRange.prefix)) this.#options.onRange(prefixRange);
     }
-  }
-
-  #listTopics(): readonly string[] {
-    const prefixTopics = [...this.#prefixes].flatMap(topicsFor);
-    return prefixTopics.length === 0 ? [] : [WATCH_STATUS_TOPIC, ...prefixTopics];
   }
 
   #onStatus(event: WatchStatus): void {

@@ -69,7 +69,7 @@ export class WatchManager {
     context: WatchContext,
     settings: Partial<Pick<ClientSettings, 'rawValues' | 'eventEndpoints'>> = {},
   ) {
-    const { platform, auth, stalls, clusterId, locateEvents, onStatus } = context;
+    const { platform, auth, stalls, clusterId, onStatus } = context;
     this.#context = context;
     this.#clock = platform.clock;
     this.#stall = stalls.track('watch', 'a watch');
@@ -84,7 +84,7 @@ export class WatchManager {
       clusterId,
       rawValues: settings.rawValues ?? false,
       // If the request fails, the subscriber tries again on a later tick.
-      publishers: () => this.#fetchPublishers(locateEvents).catch(() => []),
+      publishers: () => this.#fetchPublishers().catch(() => []),
       // Explicit endpoints have no node IDs.
       distances: this.#eventEndpoints ? undefined : context.distances,
       onRange: (range) => this.#groups.divide(range),
@@ -146,14 +146,13 @@ export class WatchManager {
    * Resolves to the nodes' event endpoints.
    * @throws {RaftmqError} If no node replies.
    */
-  async #fetchPublishers(
-    locate = ({ events }: Member): string => events,
-  ): Promise<readonly PublisherAddress[]> {
+  async #fetchPublishers(): Promise<readonly PublisherAddress[]> {
+    const { locateEvents = ({ events }) => events } = this.#context;
     // The request also establishes the cluster ID, against which events are checked.
     const { members } = (await this.#context.submit('members', {})) as MembersResult;
     return (
       this.#eventEndpoints?.map((events, id) => ({ id, events })) ??
-      members.map((member) => ({ id: member.id, events: locate(member) }))
+      members.map((member) => ({ id: member.id, events: locateEvents(member) }))
     );
   }
 
@@ -165,23 +164,11 @@ export class WatchManager {
     await closed;
   }
 
-  #subscribe(watch: ActiveWatch): void {
-    const { selector } = watch;
-    if (!this.#bySelector.has(selector)) this.#groups.add(selector);
-    this.#bySelector.set(selector, (this.#bySelector.get(selector) ?? new Set()).add(watch));
-  }
-
-  #unsubscribe(watch: ActiveWatch): void {
-    const { selector } = watch;
-    const watches = this.#bySelector.get(selector);
-    if (!watches?.delete(watch) || watches.size > 0) return;
-    this.#bySelector.delete(selector);
-    this.#groups.remove(selector);
-  }
-
   #add(watch: ActiveWatch): void {
+    const { selector } = watch;
     this.#watches.add(watch);
-    this.#subscribe(watch);
+    if (!this.#bySelector.has(selector)) this.#groups.add(selector);
+    this.#bySelector.getOrInsert(selector, new Set()).add(watch);
     watch.resolveReadyIfKnown();
     if (this.#stopTicks === null) {
       this.#stopTicks = every(this.#clock, TICK_MS, () => this.#tick());
@@ -192,7 +179,11 @@ export class WatchManager {
 
   #remove(watch: ActiveWatch): void {
     this.#watches.delete(watch);
-    this.#unsubscribe(watch);
+    const watches = this.#bySelector.get(watch.selector);
+    if (watches?.delete(watch) && watches.size === 0) {
+      this.#bySelector.delete(watch.selector);
+      this.#groups.remove(watch.selector);
+    }
     if (this.isAnyOpen || this.#stopTicks === null) return;
     this.#stopTicks();
     this.#stall.onProgress();

@@ -6,7 +6,12 @@ import type { Platform } from '../../platform/platform.ts';
 import type { CallPosition, ClientRequest, RequestSettlement } from '../pending-request.ts';
 import { type ClientRequestSpec, isRenewal } from '../request-spec.ts';
 import { KeyIndex } from './key-index.ts';
-import { type LoggedReadContext, LoggedReads, readGetOptions } from './logged-read.ts';
+import {
+  type LoggedReadContext,
+  readGetOptions,
+  settleGets,
+  startLoggedRead,
+} from './logged-read.ts';
 import { findNamedKeys, nameJob } from './named-keys.ts';
 import { OrderPosition } from './position.ts';
 
@@ -50,12 +55,10 @@ export class CallOrder {
   readonly #indexByCaller = new Map<string, KeyIndex<CallPosition>>();
   /** The positions to look at again, once the current batch of replies has been handled. */
   readonly #due = new Set<CallPosition>();
-  readonly #loggedReads: LoggedReads;
   #resuming: Promise<void> | null = null;
 
   constructor(context: OrderContext) {
     this.#context = context;
-    this.#loggedReads = new LoggedReads(context);
   }
 
   /** Returns the position of a new request, or null if it needs none. The caller passes it to `leave`. */
@@ -327,12 +330,12 @@ export class CallOrder {
     const followsWrite = this.#findBlocker(position, 'next') === null && earlier.length > 0;
     // Gets that only follow a logged read wait for it, or else a busy reader would never leave the log.
     if (this.support === 'full' && (hasLater || (followsWrite && !earlier[0]?.isRead)))
-      this.#loggedReads.start(position);
+      startLoggedRead(this.#context, position);
   }
 
   /** The gets that their logged read does not settle become ordinary reads. */
   #onLoggedReadSettled(position: CallPosition, settlement: RequestSettlement): void {
-    this.#loggedReads.onSettled(position, settlement);
+    settleGets(this.#context, position, settlement);
     if ('error' in settlement) {
       position.gets = null;
       this.#schedule(position);

@@ -25,51 +25,43 @@ const VALUE_GONE = clientErrorReply(
  * A logged read answers the gets of a position through the log. Like a write, it is sent right behind the
  * earlier write of its key, and the next write right behind it, so neither waits for a reply. It is a
  * request of its own, so that the timeout or the signal of a get cannot disturb that write.
+ *
+ * This submits the logged read of a position, which becomes its `write`.
  */
-export class LoggedReads {
-  readonly #context: LoggedReadContext;
+export function startLoggedRead(context: LoggedReadContext, position: CallPosition): void {
+  // The gets may have longer timeouts than this request.
+  const resendUntil = {
+    get aborted(): boolean {
+      return !position.gets?.size;
+    },
+  };
+  const part = { position, isLast: true };
+  const options = { builtIn: true, isUnlimited: true, resendUntil, part };
+  // `settleGets` gets the outcome, before any caller can run.
+  context.submit(LOGGED_GET, { key: position.named }, options).catch(() => {});
+}
 
-  constructor(context: LoggedReadContext) {
-    this.#context = context;
-  }
-
-  /** Submits the logged read of a position, which becomes its `write`. */
-  start(position: CallPosition): void {
-    // The gets may have longer timeouts than this request.
-    const resendUntil = {
-      get aborted(): boolean {
-        return !position.gets?.size;
-      },
-    };
-    const part = { position, isLast: true };
-    const options = { builtIn: true, isUnlimited: true, resendUntil, part };
-    // `onSettled` gets the outcome, before any caller can run.
-    this.#context.submit(LOGGED_GET, { key: position.named }, options).catch(() => {});
-  }
-
-  /**
-   * Passes the outcome of a logged read to its gets. After a result, only those remain that require a later
-   * revision. After an error, they all remain if an ordinary read can still give them the right value.
-   */
-  onSettled(position: CallPosition, settlement: RequestSettlement): void {
-    const gets = position.gets?.list() ?? [];
-    if ('result' in settlement) this.#answer(gets, settlement.result);
-    else if (position.isFollowed && settlement.error.outcome === 'unknown') {
-      const { error } = settlement;
-      const isGone = isReplyEvicted(error) || error.code === 'SESSION_EXPIRED';
-      for (const [get] of gets) this.#context.fail(get, isGone ? VALUE_GONE : error);
-    }
-  }
-
-  #answer(
-    gets: readonly (readonly [ClientRequest, LoggedGetOptions])[],
-    { index: _, remaining, ...result }: Result,
-  ): void {
+/**
+ * Passes the outcome of a logged read to its gets. After a result, only those remain that require a later
+ * revision. After an error, they all remain if an ordinary read can still give them the right value.
+ */
+export function settleGets(
+  context: LoggedReadContext,
+  position: CallPosition,
+  settlement: RequestSettlement,
+): void {
+  const gets = position.gets?.list() ?? [];
+  if ('result' in settlement) {
+    const { index: _, remaining, ...result } = settlement.result;
     const answered = gets.filter(([, { atLeast }]) => atLeast <= Number(result['at']));
     for (const [i, [get, { withTtl }]] of answered.entries()) {
       const ttl = withTtl && remaining !== undefined && { remaining };
-      this.#context.succeed(get, { ok: true, ...(i === 0 ? result : copy(result)), ...ttl });
+      context.succeed(get, { ok: true, ...(i === 0 ? result : copy(result)), ...ttl });
     }
+  } else if (position.isFollowed && settlement.error.outcome === 'unknown') {
+    const { error } = settlement;
+    const isGone = isReplyEvicted(error) || error.code === 'SESSION_EXPIRED';
+    for (const [get] of gets) context.fail(get, isGone ? VALUE_GONE : error);
   }
 }
 

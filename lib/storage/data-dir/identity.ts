@@ -149,13 +149,22 @@ export async function findIdentity(
     return null;
   }
   const stored = parseIdentity(bytes, root.path);
-  checkFormat(stored, root.path);
+  if (stored.format > FORMAT_WITH_VERSION) {
+    throw new StorageError(
+      'TOO_NEW',
+      `${root.path} has format ${stored.format}, but this version of raftmq supports at most ` +
+        `${FORMAT_WITH_VERSION}: use the version that wrote it, or a newer one`,
+    );
+  }
   checkVersionSupported(root.path, stored.version, expected?.version);
   const checked = expected === null ? stored : checkOwnerAndUpgrade(stored, expected, root.path);
   if (stored.hasLog && !hasSegments) {
-    throw missingLogError(
-      wal.path,
-      `the log is missing, although ${IDENTITY_FILE} shows that it was created`,
+    throw new StorageError(
+      'CORRUPT',
+      `${wal.path}: the log is missing, although ${IDENTITY_FILE} shows that it was created. ` +
+        'The node may have lost its vote and acknowledged entries, so it must not ' +
+        'start with this identity. Restore the missing files, or remove this node from the cluster ' +
+        'and add a new one with a different ID',
     );
   }
   return checked;
@@ -163,12 +172,14 @@ export async function findIdentity(
 
 /** @throws {StorageError} CORRUPT, with the reason why the file is invalid. */
 export function parseIdentity(bytes: Uint8Array, path: string): Identity {
+  const unreadableError = (reason: string) =>
+    identityError(path, `${IDENTITY_FILE} cannot be read: ${reason}`);
   const decoded = decodeText(bytes);
-  if ('problem' in decoded) throw unreadableError(path, decoded.problem);
+  if ('problem' in decoded) throw unreadableError(decoded.problem);
   const parsed = readJson(decoded.text);
-  if ('problem' in parsed) throw unreadableError(path, `it is not valid JSON: ${parsed.problem}`);
+  if ('problem' in parsed) throw unreadableError(`it is not valid JSON: ${parsed.problem}`);
   const identity = validateIdentity(parsed.value);
-  if (identity === null) throw unreadableError(path, 'it has missing or invalid fields');
+  if (identity === null) throw unreadableError('it has missing or invalid fields');
   return identity;
 }
 
@@ -186,7 +197,8 @@ function validateIdentity(value: unknown): Identity | null {
     typeof cluster === 'string' &&
     typeof identity.hasLog === 'boolean' &&
     (identity.machine === undefined || typeof identity.machine === 'string') &&
-    (listens === null || isEndpoints(listens));
+    (listens === null ||
+      [listens.peer, listens.client, listens.events].every((it) => typeof it === 'string'));
   if (!isValid || !Array.isArray(members) || !members.every(isStoredMember)) return null;
   return { ...identity, members };
 }
@@ -210,15 +222,6 @@ export function checkVersionSupported(
     'TOO_NEW',
     `${path} requires cluster version ${version}, but this node supports at most version ` +
       `${maxSupportedVersion}: ${upgradeAdvice(version)}`,
-  );
-}
-
-function checkFormat({ format }: Identity, path: string): void {
-  if (format <= FORMAT_WITH_VERSION) return;
-  throw new StorageError(
-    'TOO_NEW',
-    `${path} has format ${format}, but this version of raftmq supports at most ` +
-      `${FORMAT_WITH_VERSION}: use the version that wrote it, or a newer one`,
   );
 }
 
@@ -274,16 +277,6 @@ export function writeIdentity(root: Disk, identity: Identity): Promise<void> {
   );
 }
 
-function isEndpoints(value: unknown): value is Endpoints {
-  if (typeof value !== 'object' || value === null) return false;
-  const { peer, client, events } = value as Record<string, unknown>;
-  return [peer, client, events].every((endpoint) => typeof endpoint === 'string');
-}
-
-function unreadableError(path: string, reason: string): StorageError {
-  return identityError(path, `${IDENTITY_FILE} cannot be read: ${reason}`);
-}
-
 /**
  * Returns the error for a missing or invalid identity file. The file holds no votes or entries, so
  * it is safe to repair or re-create.
@@ -294,14 +287,5 @@ function identityError(path: string, detail: string): StorageError {
     `${path}: ${detail}. The log may be intact. Repair the file or restore this node's own copy ` +
       `of it, never that of another node. raftmq doctor ${path} --config FILE prints the ` +
       'correct content if it can be derived from the log',
-  );
-}
-
-function missingLogError(path: string, detail: string): StorageError {
-  return new StorageError(
-    'CORRUPT',
-    `${path}: ${detail}. The node may have lost its vote and acknowledged entries, so it must not ` +
-      'start with this identity. Restore the missing files, or remove this node from the cluster ' +
-      'and add a new one with a different ID',
   );
 }

@@ -77,10 +77,7 @@ export function listChildren(path: string): readonly string[] {
   return attempt(() => readdirSync(path).map((name) => join(path, name))) ?? [];
 }
 
-/**
- * Returns whether the directory at `path` belongs to the given node. The cluster name must match
- * too, because several clusters may keep their data side by side.
- */
+/** The cluster name must match too, because several clusters may keep their data side by side. */
 function belongsTo(path: string, { cluster, node }: NodeName): boolean {
   // The file may be invalid, or belong to another user.
   const identity = attempt(() => parseIdentity(readFileSync(join(path, IDENTITY_FILE)), path));

@@ -42,8 +42,10 @@ export type EndpointsRecord = LocalEndpoints &
     readonly credentials: Pick<LocalAccess, 'keys'>;
   };
 
+type ReachableNode = LocalEndpoints & { readonly access: LocalAccess };
+
 export type RunningNodeInfo = Pick<StoredNode, 'id' | 'path'> &
-  LocalEndpoints & { readonly access: LocalAccess; readonly clusterId: number | null };
+  ReachableNode & { readonly clusterId: number | null };
 
 /**
  * Returns the nodes in the subdirectories of `data`, by ID. It returns none if `data` cannot be
@@ -109,11 +111,7 @@ export function listOwnOrStoredNodes(data: string): readonly StoredNode[] {
     : listStoredNodes(data);
 }
 
-function readEndpoints({
-  id,
-  path,
-  identity,
-}: StoredNode): (LocalEndpoints & { readonly access: LocalAccess }) | null {
+function readEndpoints({ id, path, identity }: StoredNode): ReachableNode | null {
   const record = readObject<EndpointsRecord>(join(path, ENDPOINTS_FILE));
   if (record !== null && record.inode !== attempt(() => readInode(path))) return null;
   // Older releases write no such file, and a full disk may have prevented it. A node without a

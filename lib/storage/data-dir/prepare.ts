@@ -41,17 +41,10 @@ export async function createDirectories(root: string, walPath: string): Promise<
   const parentOfCreated = created === undefined ? grandparent : dirname(created);
   const highest = parentOfCreated.length < grandparent.length ? parentOfCreated : grandparent;
   for (let path = root; ; path = dirname(path)) {
-    await syncIfReadable(path);
+    await syncDirectory(path).catch((error: StorageError) => {
+      // This process did not create a directory that it cannot read, so there is nothing to sync.
+      if ((error.cause as NodeJS.ErrnoException | undefined)?.code !== 'EACCES') throw error;
+    });
     if (path === highest) return;
-  }
-}
-
-async function syncIfReadable(path: string): Promise<void> {
-  try {
-    await syncDirectory(path);
-  } catch (error) {
-    // This process did not create a directory that it cannot read, so there is nothing to sync.
-    const { cause } = error as StorageError;
-    if ((cause as NodeJS.ErrnoException | undefined)?.code !== 'EACCES') throw error;
   }
 }

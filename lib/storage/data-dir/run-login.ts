@@ -49,7 +49,7 @@ function toPath(data: string, token: string, key: string | null): string {
 
 /** Only the files of this user count, because others may be able to write to the directory. */
 function readState(path: string): 'locked' | 'free' | null {
-  const state = attempt(() => {
+  return attempt(() => {
     if (lstatSync(path).uid !== process.geteuid?.()) return null;
     const fd = openSync(path, 'r');
     try {
@@ -58,5 +58,4 @@ function readState(path: string): 'locked' | 'free' | null {
       closeSync(fd);
     }
   });
-  return state ?? null;
 }

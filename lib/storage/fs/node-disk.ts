@@ -18,22 +18,19 @@ export function fileId({ dev, ino }: fs.BigIntStats): string {
   return `${dev}:${ino}`;
 }
 
-function findFileId(path: string): string | undefined {
-  return attempt(() => fileId(fs.statSync(path, { bigint: true }))) ?? undefined;
-}
-
 /**
  * Returns the directory at `path`. If that directory is replaced later, all changes fail, so that
  * a process cannot damage the replacement with files that belong to the original.
  */
 export function realDisk(path: string): Disk {
   reserveFds();
-  let originalId = findFileId(path);
+  const findId = () => attempt(() => fileId(fs.statSync(path, { bigint: true })));
+  let originalId = findId();
   const unlessReplaced = async <T>(work: () => Promise<T>): Promise<T> => {
     // If the directory is missing, `work` reports that with the name of its file.
-    const id = findFileId(path);
+    const id = findId();
     originalId ??= id;
-    if (id === undefined || id === originalId) return work();
+    if (id === null || id === originalId) return work();
     const message = `cannot write to ${path}: the directory was replaced while it was in use`;
     throw new StorageError('IO', `${message}; stop a node before you replace its files`);
   };
@@ -159,7 +156,8 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
     // XFS reserves up to the length of a file again, but only for a write beyond its end.
     preventPreallocation: (end) =>
       withStorageErrorSync('write', path, () => {
-        isXfs ??= isOnXfs(path);
+        // Some FUSE file systems do not support statfs.
+        isXfs ??= attempt(() => fs.statfsSync(path).type) === XFS_TYPE;
         if (isXfs && end > fs.fstatSync(fd).size) fs.ftruncateSync(fd, end);
       }),
     sync() {
@@ -175,11 +173,6 @@ async function openFile(path: string, name: string, flags: string): Promise<Disk
 
 /** The type that statfs(2) reports for XFS. */
 const XFS_TYPE = 0x58465342;
-
-function isOnXfs(path: string): boolean {
-  // Some FUSE file systems do not support the call.
-  return attempt(() => fs.statfsSync(path).type === XFS_TYPE) ?? false;
-}
 
 async function readAll(
   fd: number,

@@ -13,6 +13,7 @@ import {
   type SnapshotMetadata,
   snapshotName,
   TEMP_SNAPSHOT_FILE,
+  type Trailer,
 } from './format.ts';
 
 /** Appends a snapshot's content to a file, and computes the checksum of each chunk. */
@@ -117,7 +118,7 @@ export async function writeSnapshot(
 async function finalize(
   disk: Disk,
   file: DiskFile,
-  { metadata, bytes }: ReturnType<typeof encodeTrailer>,
+  { metadata, bytes }: Trailer,
   name: string,
 ): Promise<void> {
   file.write(metadata.snapshot.bytes, [bytes]);

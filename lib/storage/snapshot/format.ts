@@ -1,5 +1,6 @@
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { encodeConfiguration, toConfiguration } from '../../raft/membership/codec.ts';
+import { attempt } from '../../util/attempt.ts';
 import { checksum } from '../../util/checksum.ts';
 import type { DiskFile } from '../fs/disk.ts';
 
@@ -40,16 +41,11 @@ type MetadataWithoutChecksum = Omit<SnapshotMetadata, 'snapshot'> & {
   readonly snapshot: Omit<Snapshot, 'checksum'>;
 };
 
-/** Returns the trailer's bytes, and the metadata completed with the snapshot checksum. */
-export function encodeTrailer({
-  cluster,
-  snapshot,
-  chunkChecksums,
-  isReceived,
-}: MetadataWithoutChecksum): {
-  readonly metadata: SnapshotMetadata;
-  readonly bytes: Buffer;
-} {
+/** The trailer's bytes, and the metadata completed with the snapshot checksum. */
+export type Trailer = { readonly metadata: SnapshotMetadata; readonly bytes: Buffer };
+
+export function encodeTrailer(fields: MetadataWithoutChecksum): Trailer {
+  const { cluster, snapshot, chunkChecksums, isReceived } = fields;
   const description = encodeDescription(cluster, snapshot);
   const bytes = Buffer.alloc(4 * chunkChecksums.length + description.length + FOOTER_BYTES);
   for (const [i, sum] of chunkChecksums.entries()) bytes.writeUInt32LE(sum, 4 * i);
@@ -63,13 +59,8 @@ export function encodeTrailer({
   footer.writeUInt32LE(description.length, 22);
   footer[26] = isReceived ? 1 : 0;
   footer.writeUInt32LE(checksum(footer.subarray(8)), 4);
-  const metadata = {
-    cluster,
-    snapshot: { ...snapshot, checksum: sum },
-    chunkChecksums,
-    isReceived,
-  };
-  return { metadata, bytes };
+  const completed = { ...snapshot, checksum: sum };
+  return { metadata: { cluster, snapshot: completed, chunkChecksums, isReceived }, bytes };
 }
 
 function minimumFormat({ configurationIndex, configuration }: Omit<Snapshot, 'checksum'>): number {
@@ -121,12 +112,8 @@ export function parseDescription(
   text: string,
   contentBytes: number,
 ): Pick<MetadataWithoutChecksum, 'cluster' | 'snapshot'> | string {
-  let parsed: Record<string, unknown>;
-  try {
-    parsed = Object(JSON.parse(text));
-  } catch {
-    return 'its description is not valid JSON';
-  }
+  const parsed = attempt<Record<string, unknown>>(() => Object(JSON.parse(text)));
+  if (parsed === null) return 'its description is not valid JSON';
   const { cluster, index, term, rev, bytes, configurationIndex } = parsed;
   if (typeof cluster !== 'string') return 'its description has no cluster name';
   if (!isU48(index) || !isU48(term) || !isU48(rev)) {

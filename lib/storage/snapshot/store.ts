@@ -91,11 +91,8 @@ export class DiskSnapshots {
     try {
       const metadata = await writeSnapshot(this.#disk, null, async (write) => {
         const { applied, rev } = await copy(write);
-        const snapshot = {
-          ...applied,
-          ...toSnapshotMembership(configurationAt(applied.index)),
-          rev,
-        };
+        const membership = toSnapshotMembership(configurationAt(applied.index));
+        const snapshot = { ...applied, ...membership, rev };
         return { cluster: this.#cluster, snapshot, isReceived: false };
       });
       await this.#add(metadata);
@@ -183,7 +180,7 @@ export class DiskSnapshots {
   async #add(metadata: SnapshotMetadata): Promise<void> {
     const added = new SnapshotFile(this.#disk, metadata);
     const others = this.#files.filter(({ name }) => name !== added.name);
-    this.#files = [...others, added].sort(newestFirst);
+    this.#files = [...others, added].sort((a, b) => b.position.index - a.position.index);
     const unusable = this.#unusable;
     this.#unusable = new Map();
     await this.#remove((name) => unusable.has(name));
@@ -220,10 +217,6 @@ export type SnapshotStore = Pick<
   DiskSnapshots,
   'newest' | 'create' | 'read' | 'pin' | 'receive' | 'install' | 'setLogBase' | 'removeFallback'
 >;
-
-function newestFirst(a: SnapshotFile, b: SnapshotFile): number {
-  return b.metadata.snapshot.index - a.metadata.snapshot.index;
-}
 
 /**
  * Opens a node's snapshot directory. Snapshots with unreadable metadata or from another cluster are

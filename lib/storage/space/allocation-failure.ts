@@ -35,13 +35,10 @@ export function createInodeCheck(directory: string): () => boolean {
   const path = join(directory, PROBE_FILE);
   let isDisproved = false;
   return () => {
-    if (!hasNoInodes(path)) {
-      isDisproved = false;
-      return false;
-    }
+    const isReported = hasNoInodes(path);
     // A FUSE or network file system may always report 0, so only a failed attempt is proof.
-    isDisproved ||= canCreate(path);
-    return !isDisproved;
+    isDisproved = isReported && (isDisproved || canCreate(path));
+    return isReported && !isDisproved;
   };
 }
 

@@ -193,6 +193,8 @@ export function checkRecords(
   previousTerm: Term,
   path: string,
 ): readonly ConfigurationAt[] {
+  const corruptError = (at: number, detail: string) =>
+    corruptLogError(path, header.position.offset + at, detail);
   const configurations: ConfigurationAt[] = [];
   const end = batch.length - FOOTER_BYTES;
   let offset = HEADER_BYTES;
@@ -201,25 +203,15 @@ export function checkRecords(
     const { bytes, kind, term, index } = peekRecord(batch, offset);
     const isInside = bytes >= RECORD_HEADER_BYTES && offset + bytes <= end;
     const follows = index === header.first + i && term >= termMin && term <= header.hard.term;
-    if (!isInside || !follows) {
-      throw corruptLogError(
-        path,
-        header.position.offset + offset,
-        'a record in the batch has an invalid size, index or term',
-      );
-    }
+    if (!isInside || !follows)
+      throw corruptError(offset, 'a record in the batch has an invalid size, index or term');
     if (kind === 'config') {
       const configuration = decodeConfiguration(
         batch.subarray(offset + RECORD_HEADER_BYTES, offset + bytes),
       );
       // Configurations are validated before they are stored, so an invalid one means corruption.
-      if (typeof configuration === 'string') {
-        throw corruptLogError(
-          path,
-          header.position.offset + offset,
-          `entry ${index} is invalid: ${configuration}`,
-        );
-      }
+      if (typeof configuration === 'string')
+        throw corruptError(offset, `entry ${index} is invalid: ${configuration}`);
       configurations.push({ index, configuration });
     }
     termMin = term;

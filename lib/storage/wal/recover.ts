@@ -133,19 +133,12 @@ async function readTail(scan: LogScan, bytesMax: number): Promise<Entry[]> {
   const boundary = findTailBoundary(entryIndex, bytesMax, entryIndex.base.index, index);
   const tail: Entry[] = [];
   for await (const entries of readEntries(scan, boundary + 1, index)) {
-    for (const entry of copyCompactly(entries)) tail.push(entry);
+    // Copy into a tight buffer, so that the cache does not retain the padding between batches.
+    const buffer = Buffer.allocUnsafeSlow(recordBytes(entries));
+    copyRecords(entries, buffer, 0);
+    for (const entry of decodeEntries(buffer, 0, entries.length)) tail.push(entry);
   }
   return tail;
-}
-
-/**
- * Copies entries into a tight buffer, so that caching them does not retain the padding between
- * batches.
- */
-function copyCompactly(entries: readonly Entry[]): readonly Entry[] {
-  const buffer = Buffer.allocUnsafeSlow(recordBytes(entries));
-  copyRecords(entries, buffer, 0);
-  return decodeEntries(buffer, 0, entries.length);
 }
 
 /** Returns false only if the log is intact and has never had an entry. It changes nothing. */
@@ -228,7 +221,13 @@ function matchSnapshot(
     const snapshot = { index, term };
     if (entryIndex.contains(snapshot)) return { snapshot, isReplaced: false };
     // This node created the snapshot, so the log once held its last entry and has since lost it.
-    if (!isReceived) throw lostEntriesError(files.last.path, last, snapshot);
+    if (!isReceived) {
+      const detail =
+        index > last.index
+          ? `the log ends at entry ${last.index}, although this node took a snapshot at ${index}`
+          : `entry ${index} does not have term ${term}, although this node took a snapshot at that entry`;
+      throw corruptLogError(files.last.path, 0, detail);
+    }
     // A received snapshot may cover entries that this log never had. Ignore it if it is damaged.
     if (!isDamaged) return { snapshot, isReplaced: true };
   }
@@ -238,14 +237,6 @@ function matchSnapshot(
     0,
     `the log starts after entry ${base.index}, but no snapshot covers the earlier entries`,
   );
-}
-
-function lostEntriesError(path: string, last: EntryId, { index, term }: EntryId): StorageError {
-  const detail =
-    index > last.index
-      ? `the log ends at entry ${last.index}, although this node took a snapshot at ${index}`
-      : `entry ${index} does not have term ${term}, although this node took a snapshot at that entry`;
-  return corruptLogError(path, 0, detail);
 }
 
 /**

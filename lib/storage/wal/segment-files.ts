@@ -253,15 +253,12 @@ async function readExtent(
   for (const offset of offsets) {
     const expectedIndex = from + entries.length;
     const entry = readRecord(data, offset - start, bytes);
-    if (typeof entry === 'string') {
-      throw corruptLogError(path, offset, `entry ${expectedIndex} is damaged (${entry})`);
-    }
-    if (entry.index !== expectedIndex) {
-      throw corruptLogError(
-        path,
-        offset,
-        `expected entry ${expectedIndex}, but found entry ${entry.index}`,
-      );
+    if (typeof entry === 'string' || entry.index !== expectedIndex) {
+      const detail =
+        typeof entry === 'string'
+          ? `entry ${expectedIndex} is damaged (${entry})`
+          : `expected entry ${expectedIndex}, but found entry ${entry.index}`;
+      throw corruptLogError(path, offset, detail);
     }
     entries.push(entry);
   }

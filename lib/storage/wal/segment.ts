@@ -112,11 +112,10 @@ export function checkSegmentHeader(
   size: number,
   { path, owner, id }: { readonly path: string; readonly owner: number; readonly id: number },
 ): void {
-  const intact =
-    sector.length === SECTOR_BYTES &&
-    sector.readUInt32LE(0) === MAGIC &&
-    sector.readUInt32LE(4) === checksum(sector.subarray(8));
-  if (!intact) throw corruptLogError(path, 0, 'the segment header is damaged');
+  const corruptError = (offset: number, detail: string) => corruptLogError(path, offset, detail);
+  const storedOwner = readOwnerChecksum(sector);
+  if (storedOwner === null || sector.readUInt32LE(4) !== checksum(sector.subarray(8)))
+    throw corruptError(0, 'the segment header is damaged');
 
   const format = sector.readUInt32LE(8);
   if (format > FORMAT) {
@@ -126,7 +125,7 @@ export function checkSegmentHeader(
         'use the version that wrote it, or a newer one',
     );
   }
-  if (sector.readUInt32LE(12) !== owner) {
+  if (storedOwner !== owner) {
     throw new StorageError(
       'FOREIGN',
       `${path} belongs to the log of another node: restore this node's own files`,
@@ -134,14 +133,10 @@ export function checkSegmentHeader(
   }
   const headerId = sector.readUIntLE(16, 6);
   if (headerId !== id)
-    throw corruptLogError(
-      path,
-      0,
-      `the header has segment ID ${headerId}, but the file name has ${id}`,
-    );
+    throw corruptError(0, `the header has segment ID ${headerId}, but the file name has ${id}`);
   const bytes = sector.readUIntLE(22, 6);
   if (bytes === size) return;
-  throw corruptLogError(path, size, `the file has ${size} bytes, but was created with ${bytes}`);
+  throw corruptError(size, `the file has ${size} bytes, but was created with ${bytes}`);
 }
 
 /** Returns the error for log data that cannot be read back and may have been acknowledged. */

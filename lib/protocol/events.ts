@@ -208,15 +208,8 @@ export function createHeartbeatFields(
   { term, commit, round, withoutLease }: Message<'Heartbeat'>,
   { node, cluster, incarnation }: NodeIdentity,
 ) {
-  const check = computeChecksum(cluster, [
-    node,
-    incarnation,
-    term,
-    round,
-    commit.index,
-    commit.term,
-  ]);
   const { index, term: commitTerm } = commit;
+  const check = computeChecksum(cluster, [node, incarnation, term, round, index, commitTerm]);
   return {
     term,
     leader: node,
@@ -263,16 +256,13 @@ export function decodeHeartbeat(
   if (event['withoutLease'] === true) fields.push(true);
   const decoded = is.tryDecodeFields(HEARTBEAT_EVENT, new is.FieldReader(fields));
   if (typeof decoded === 'string') return `invalid heartbeat: ${decoded}`;
-  const { check: actual, leader: from, incarnation: senderIncarnation } = decoded;
+  const from = decoded.leader;
   const heartbeat = { kind: 'Heartbeat', ...decoded.heartbeat } as const;
   if (from === identity.node) return `heartbeat is from node ${from}, which is this node's own ID`;
-  const { check: expected } = createHeartbeatFields(heartbeat, {
-    ...identity,
-    node: from,
-    incarnation: senderIncarnation,
-  });
-  if (actual !== expected) return 'heartbeat checksum mismatch';
-  return { from, incarnation: senderIncarnation, heartbeat };
+  const sender = { ...identity, node: from, incarnation: decoded.incarnation };
+  if (check !== createHeartbeatFields(heartbeat, sender).check)
+    return 'heartbeat checksum mismatch';
+  return { from, incarnation: sender.incarnation, heartbeat };
 }
 
 const HEARTBEAT_EVENT = is.struct({

@@ -74,19 +74,14 @@ type ArgumentType<Value> = {
 
 const UINT: ArgumentType<number> = {
   expected: ({ min, max }) => `an integer from ${min} to ${max}`,
-  read(span, context, name, argument) {
+  read(span, context, name, { min = 0, max = Number.MAX_SAFE_INTEGER, earlier }) {
     const value = span.readUint();
-    if (value === null || !isInRange(value, argument)) return null;
-    const { earlier } = argument;
+    if (value === null || value < min || value > max) return null;
     if (earlier !== undefined && value > earlier.max)
       requireVersion(context, earlier.until, `${name} above ${earlier.max}`);
     return value;
   },
 };
-
-function isInRange(value: number, { min = 0, max = Number.MAX_SAFE_INTEGER }: Argument): boolean {
-  return value >= min && value <= max;
-}
 
 const ARGUMENT_TYPES: {
   readonly [Type in keyof ArgumentValues]: ArgumentType<ArgumentValues[Type]>;
@@ -105,10 +100,7 @@ const ARGUMENT_TYPES: {
       return 'keep';
     },
   },
-  bound: {
-    expected: `a string of at most ${BOUND_BYTES_MAX} bytes`,
-    read: (span) => readShortString(span, BOUND_BYTES_MAX),
-  },
+  bound: stringType(BOUND_BYTES_MAX),
   filter: {
     expected: `a list of at most ${FILTER_ITEMS_MAX} strings of at most ${KEY_BYTES_MAX} bytes`,
     read(span) {
@@ -127,13 +119,7 @@ const ARGUMENT_TYPES: {
     },
   },
   boolean: { expected: 'true or false', read: (span) => span.readBoolean() },
-  mode: {
-    expected: `one of ${READ_MODES.join(', ')}`,
-    read(span) {
-      const mode = span.readName() ?? '';
-      return READ_MODES.includes(mode) ? mode : null;
-    },
-  },
+  mode: choiceType(READ_MODES),
   quorum: {
     expected: `a list of at most ${QUORUM_MAX} integers, each the quorumId of a node`,
     read: readQuorum,
@@ -147,7 +133,7 @@ const ARGUMENT_TYPES: {
       return problem === null ? endpoint : throwInvalid(`${name}: ${problem}`);
     },
   },
-  node: { expected: 'a map {id, peer, client, events}', read: readNode },
+  node: mapType('a map {id, peer, client, events}', readNode),
   conditions: listType(0, TXN_ITEMS_MAX, (item, context) =>
     parseArguments(context, item, CONDITION),
   ),
@@ -188,22 +174,8 @@ const ARGUMENT_TYPES: {
       return labels?.every((label) => label !== false) ? labels : null;
     },
   },
-  releaseKind: {
-    expected: `one of ${RELEASE_KINDS.join(', ')}`,
-    read(span, context, name) {
-      const kind = RELEASE_KINDS.find((it) => it === span.readName()) ?? null;
-      if (kind === 'interrupted') requireVersion(context, FEATURES.deliveries, `${name} "${kind}"`);
-      return kind;
-    },
-  },
-  jobState: {
-    expected: `one of ${JOB_STATES.join(', ')}`,
-    read(span, context, name) {
-      const state = JOB_STATES.find((it) => it === span.readName()) ?? null;
-      if (state === 'completed') requireVersion(context, FEATURES.jobHistory, `${name} "${state}"`);
-      return state;
-    },
-  },
+  releaseKind: choiceType(RELEASE_KINDS, { interrupted: FEATURES.deliveries }),
+  jobState: choiceType(JOB_STATES, { completed: FEATURES.jobHistory }),
   jobResults: listType(0, JOBS_PER_OPERATION_MAX, (item, context) => {
     const { id, value, error } = parseArguments(context, item, JOB_RESULT_FIELDS);
     if (value !== null && error !== null) throwInvalid('set either value or error, not both');
@@ -211,10 +183,7 @@ const ARGUMENT_TYPES: {
     const nil = value === null && error === null ? findField(item, 'value')?.toRaw() : null;
     return { id, value: nil ?? value, error };
   }),
-  reason: {
-    expected: `a string of at most ${REASON_BYTES_MAX} bytes`,
-    read: (span) => readShortString(span, REASON_BYTES_MAX),
-  },
+  reason: stringType(REASON_BYTES_MAX),
   repeat: mapType('a map {cron, timeZone} or {every}', (fields, context) => {
     const parsed = parseArguments(context, fields, REPEAT_FIELDS);
     const conflict = findRepeatConflict(parsed);
@@ -233,16 +202,37 @@ const ARGUMENT_TYPES: {
   ),
 };
 
+/** @param since The cluster version that introduced each of the later choices. */
+function choiceType<Choice extends string>(
+  choices: readonly Choice[],
+  since?: Readonly<Partial<Record<NoInfer<Choice>, number>>>,
+): ArgumentType<Choice> {
+  return {
+    expected: `one of ${choices.join(', ')}`,
+    read(span, context, name) {
+      const choice = span.readName() as Choice;
+      if (!choices.includes(choice)) return null;
+      if (since?.[choice]) requireVersion(context, since[choice], `${name} "${choice}"`);
+      return choice;
+    },
+  };
+}
+
+function stringType(bytesMax: number): ArgumentType<string> {
+  const expected = `a string of at most ${bytesMax} bytes`;
+  return { expected, read: (span) => readShortString(span, bytesMax) };
+}
+
 function mapType<Value>(
   expected: string,
-  read: (fields: readonly Field[], context: ParseContext) => Value,
+  read: (fields: readonly Field[], context: ParseContext, argument: Argument) => Value,
 ): ArgumentType<Value> {
   return {
     expected,
-    read(span, context, name) {
+    read(span, context, name, argument) {
       const fields = scanFields(span);
       try {
-        return typeof fields === 'string' ? null : read(fields, context);
+        return typeof fields === 'string' ? null : read(fields, context, argument);
       } catch (error) {
         throw addLocation(name, error);
       }
@@ -325,24 +315,12 @@ function readExpectation(span: Span, context: ParseContext): Expectation | null 
 }
 
 /** Parses a node and its endpoints, each of which other nodes must be able to dial. */
-function readNode(
-  span: Span,
-  context: ParseContext,
-  name: string,
-  argument: Argument,
-): Member | null {
-  const fields = scanFields(span);
-  if (typeof fields === 'string') return null;
+function readNode(fields: readonly Field[], context: ParseContext, argument: Argument): Member {
   const table = argument.fields as (typeof OPERATIONS)['member.add']['args']['node']['fields'];
-  try {
-    const { http: _, version, ...node } = parseArguments(context, fields, table);
-    if (new Set([node.peer, node.client, node.events]).size < 3) {
-      throwInvalid('peer, client and events must be three different endpoints');
-    }
-    return version ? { ...node, version } : node;
-  } catch (error) {
-    throw addLocation(name, error);
-  }
+  const { http: _, version, ...node } = parseArguments(context, fields, table);
+  if (new Set([node.peer, node.client, node.events]).size < 3)
+    throwInvalid('peer, client and events must be three different endpoints');
+  return version ? { ...node, version } : node;
 }
 
 /** The operations allowed in a `txn` branch or in `member.change`, by the `op` of the list item. */
@@ -438,7 +416,7 @@ export function parseArguments<Table extends ArgumentTable>(
   table: Table,
   op?: string,
 ): ParsedArguments<Table> {
-  const definitions = compileTable(table);
+  const definitions = COMPILED_TABLES.getOrInsertComputed(table, compileTable);
   const parsed: Record<string, unknown> = {};
   if (op !== undefined) parsed['op'] = op;
   let knownCount = 0;
@@ -533,10 +511,5 @@ type CompiledArgument = ReturnType<typeof compileArgument>;
 const COMPILED_TABLES = new WeakMap<ArgumentTable, readonly CompiledArgument[]>();
 
 function compileTable(table: ArgumentTable): readonly CompiledArgument[] {
-  let definitions = COMPILED_TABLES.get(table);
-  if (definitions === undefined) {
-    definitions = Object.entries(table).map(compileArgument);
-    COMPILED_TABLES.set(table, definitions);
-  }
-  return definitions;
+  return Object.entries(table).map(compileArgument);
 }

@@ -14,12 +14,13 @@ export class FastPathBatch {
   readonly clusterId: number | null;
   readonly isInSession: boolean;
   readonly ids: number[] = [];
+  /** The end of each request, in bytes from the start of the first. */
+  readonly ends: number[] = [];
   /** Whether a put has the field `behind`, which needs a cluster version. */
   usesBehind = false;
   readonly #frame: Buffer;
-  /** The offset of the first request in the frame. `#ends` is relative to it. */
+  /** The offset of the first request in the frame. */
   readonly #start: number;
-  readonly #ends: number[] = [];
   /** The start and end offset of each get's key. */
   readonly #keyOffsets: number[];
 
@@ -35,28 +36,23 @@ export class FastPathBatch {
 
   /** The total size of the requests. */
   get bytes(): number {
-    return this.#ends.at(-1) ?? 0;
+    return this.ends.at(-1) ?? 0;
   }
 
   /** Returns a view of the request at `index`, as the client sent it. */
   request(index: number): Buffer {
-    const start = this.#start + (index === 0 ? 0 : (this.#ends[index - 1] as number));
-    return viewOf(this.#frame, start, this.#start + (this.#ends[index] as number));
+    const start = this.#start + (index === 0 ? 0 : (this.ends[index - 1] as number));
+    return viewOf(this.#frame, start, this.#start + (this.ends[index] as number));
   }
 
   get requests(): readonly Uint8Array[] {
     return this.ids.map((_, index) => this.request(index));
   }
 
-  /** The end of each request, in bytes from the start of the first. */
-  get ends(): readonly number[] {
-    return this.#ends;
-  }
-
   /** All requests as log entry payloads. */
   get payloads(): Payloads {
     const payload = this.#frame.subarray(this.#start, this.#start + this.bytes);
-    return { payload, ends: this.#ends };
+    return { payload, ends: this.ends };
   }
 
   /** Returns a view of the key of the get at `index`. */
@@ -82,7 +78,7 @@ export class FastPathBatch {
   add({ isGet, id, behind, keyStart, keyEnd }: FastRequest, end: number, offset = 0): void {
     this.ids.push(id);
     if (behind !== 0) this.usesBehind = true;
-    this.#ends.push(end - offset - this.#start);
+    this.ends.push(end - offset - this.#start);
     if (isGet) this.#keyOffsets.push(keyStart - offset, keyEnd - offset);
   }
 }

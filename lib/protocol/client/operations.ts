@@ -674,8 +674,8 @@ export type ArgumentValues = {
   readonly value: Raw;
   readonly expect: Expectation;
   readonly leaseOption: NonNullable<LeaseOption>;
-  /** A range bound or a key prefix. Unlike a key, it may be empty. */
   readonly filter: readonly string[];
+  /** A range bound or a key prefix. Unlike a key, it may be empty. */
   readonly bound: string;
   readonly uint: number;
   readonly int64: bigint;

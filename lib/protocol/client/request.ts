@@ -167,41 +167,32 @@ export function decodeInPlace(
   isBuiltIn = false,
 ): Request | InvalidRequest {
   const fields = scanFields(Span.of(frame));
-  if (typeof fields === 'string') {
-    return { id: null, refusal: badRequest(`not a request: ${fields}; send msgpack maps`) };
-  }
+  if (typeof fields === 'string')
+    return refuse(null, `not a request: ${fields}; send msgpack maps`);
   const id = parseRequestId(fields);
-  if (id === null) {
-    return { id: null, refusal: badRequest('id must be an unsigned integer (msgpack uint)') };
-  }
+  if (id === null) return refuse(null, 'id must be an unsigned integer (msgpack uint)');
   const name = findField(fields, 'op')?.readName() ?? null;
-  if (name === null) return { id, refusal: badRequest('op must be a string') };
-  if (name.length > NAME_BYTES_MAX) {
-    return { id, refusal: errorReply('UNKNOWN_OP', `unknown operation ${quote(name)}`) };
-  }
+  if (name === null) return refuse(id, 'op must be a string');
+  if (name.length > NAME_BYTES_MAX)
+    return refuse(id, `unknown operation ${quote(name)}`, 'UNKNOWN_OP');
   const bytesMax = limits ? limits.valueBytes + REQUEST_OVERHEAD_BYTES : frame.length;
   if (frame.length > bytesMax) {
     const message = `the request has ${frame.length} bytes, but the limit is ${bytesMax}; ${TOO_LARGE_ADVICE}`;
-    return { id, refusal: errorReply('TOO_LARGE', message) };
+    return refuse(id, message, 'TOO_LARGE');
   }
   const timeoutMs = isPresent(fields, 'timeout')
     ? readUintField(fields, 'timeout')
     : TIMEOUT_MS_DEFAULT;
-  if (timeoutMs === null || timeoutMs < 1 || timeoutMs > TIMEOUT_MS_MAX) {
-    return { id, refusal: badRequest(`timeout must be an integer from 1 to ${TIMEOUT_MS_MAX} ms`) };
-  }
+  if (timeoutMs === null || timeoutMs < 1 || timeoutMs > TIMEOUT_MS_MAX)
+    return refuse(id, `timeout must be an integer from 1 to ${TIMEOUT_MS_MAX} ms`);
   // A custom state machine may have its own argument named `history`.
   const hasClusterId = isPresent(fields, 'history') && findOperation(name, isBuiltIn) !== undefined;
   const history = hasClusterId ? readUintField(fields, 'history') : null;
-  if (hasClusterId && !history) {
-    return {
-      id,
-      refusal: badRequest('history must be an integer from 1: the cluster ID that status reports'),
-    };
-  }
+  if (hasClusterId && !history)
+    return refuse(id, 'history must be an integer from 1: the cluster ID that status reports');
   const hasSession = isPresent(fields, 'session') || isPresent(fields, 'seq');
   const sessionFields = hasSession ? parseSessionFields(fields) : NO_SESSION;
-  if (typeof sessionFields === 'string') return { id, refusal: badRequest(sessionFields) };
+  if (typeof sessionFields === 'string') return refuse(id, sessionFields);
   const { session, seq, acked } = sessionFields;
   const args = collectArguments(fields, hasClusterId, hasSession);
   return { id, op: name, timeoutMs, history, session, seq, acked, frame, args };
@@ -248,8 +239,12 @@ function parseSessionFields(fields: readonly Field[]): SessionFields | string {
   return { session, seq, acked };
 }
 
-function badRequest(message: string): ErrorReply {
-  return errorReply('BAD_REQUEST', message);
+function refuse(
+  id: RequestId | null,
+  message: string,
+  code: ErrorCode = 'BAD_REQUEST',
+): InvalidRequest {
+  return { id, refusal: errorReply(code, message) };
 }
 
 function parseRequestId(fields: readonly Field[]): RequestId | null {

@@ -42,13 +42,7 @@ export function isSkippedBehind({ skipped, behind }: Readonly<Record<string, unk
 export const REPLY_EVICTED = 'is no longer cached';
 
 /** Whether every further attempt with the same `seq` would get this error too. */
-export function isReplyEvicted({
-  code,
-  message,
-}: {
-  readonly code: string;
-  readonly message: string;
-}): boolean {
+export function isReplyEvicted({ code, message }: Record<'code' | 'message', string>): boolean {
   return code === 'TIMEOUT' && message.includes(REPLY_EVICTED);
 }
 

@@ -99,13 +99,10 @@ export const HANDSHAKE_CODECS = {
     },
     decode(fields, into) {
       const rejection = REJECTION.decode(fields, into);
-      const version =
-        rejection.reason === 'VersionUnsupported' ? VERSION.decode(fields) : OLDEST_VERSION;
-      return {
-        ...rejection,
-        version,
-        processId: rejection.reason === 'DuplicateProcess' ? is.safeUint.decode(fields) : 0,
-      };
+      const { reason } = rejection;
+      const version = reason === 'VersionUnsupported' ? VERSION.decode(fields) : OLDEST_VERSION;
+      const processId = reason === 'DuplicateProcess' ? is.safeUint.decode(fields) : 0;
+      return { ...rejection, version, processId };
     },
   } satisfies is.Codec<is.ValueOf<typeof REJECTION> & RequiredVersion & DuplicateProcess>,
 };

@@ -84,7 +84,7 @@ function withHeader(type: 'str' | 'bin', payload: Buffer): Buffer {
   return Buffer.concat([writeHeader(type, payload.length), payload]);
 }
 
-type Pair = readonly [unknown, unknown];
+export type Pair = readonly [key: unknown, value: unknown];
 
 function encodeMap(
   pairs: readonly Pair[],

@@ -2,7 +2,7 @@ import { type Header, readHeader } from '../msgpack/header.ts';
 import { readTimestamp } from '../msgpack/timestamp.ts';
 import { asBuffer, decodeUtf8, numberAt, valueEnd } from '../msgpack/walk.ts';
 import { FORMATS, formatTime, writeFloat, writeHeader, writeInteger } from './formats.ts';
-import { fromTypedJson } from './parse.ts';
+import { fromTypedJson, type Pair } from './parse.ts';
 
 /**
  * Converts one valid msgpack value to typed JSON (docs/commands.md, "Typed values"), from which
@@ -55,8 +55,6 @@ function convertNext(cursor: Cursor, depth: number): unknown {
 function withFormat(json: unknown, byte: number | undefined, shortest: Buffer | null): unknown {
   return byte === shortest?.[0] ? json : { [TAGS_BY_BYTE.get(byte) as string]: json };
 }
-
-type Pair = readonly [key: unknown, value: unknown];
 
 function convertMap(pairs: readonly Pair[]): unknown {
   if (pairs.every(([key]) => typeof key === 'string' && !key.startsWith('$'))) {

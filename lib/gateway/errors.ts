@@ -46,16 +46,14 @@ export class HttpError extends Error {
     // The address of the leader is of no use to a caller.
     const { leader: _, ...fields } = reply;
     this.status = reply.outcome === 'unknown' ? 504 : status;
-    const message = this.status < 500 ? this.message : hideAddresses(reply.code, this.message);
+    let { message } = this;
+    if (this.status >= 500)
+      message = PUBLIC_MESSAGES[reply.code] ?? message.replace(ENDPOINT, '[address]');
     this.reply = {
       ...fields,
       message: this.status === 504 ? `${message}. ${UNKNOWN_REMEDY}` : message,
     };
   }
-}
-
-function hideAddresses(code: Code, message: string): string {
-  return PUBLIC_MESSAGES[code] ?? message.replace(ENDPOINT, '[address]');
 }
 
 /** Removes the middle, because the remedy is at the end. */

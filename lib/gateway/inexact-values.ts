@@ -3,12 +3,7 @@
  * it in a `cas` would retry forever, so that comparison gets an error instead of an ordinary failure.
  */
 import type { Client, Result } from '../client/client.ts';
-import {
-  type Expectation,
-  isReadOnly,
-  type Key,
-  type ParsedOperation,
-} from '../protocol/client/operations.ts';
+import { type Expectation, isReadOnly, type Key } from '../protocol/client/operations.ts';
 import { pack } from '../protocol/msgpack/encode.ts';
 import { COMPARED_BYTES_MAX, sameValue } from '../protocol/msgpack/equal.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
@@ -34,13 +29,13 @@ export async function rejectInexactExpectation(
 ): Promise<void> {
   if (parsed.op === 'cas') check(parsed, result['current'], isTyped);
   if (parsed.op !== 'txn') return;
-  const steps = listSteps(parsed, result);
-  const isHarmless = ({ step, outcome }: (typeof steps)[number]): boolean =>
-    isReadOnly(step.op, true) || outcome?.['swapped'] === false;
+  const steps = (result['succeeded'] ? parsed.then : parsed.else) ?? [];
+  const outcomes = result['results'] as readonly Result[];
   // An error says that the request had no effect.
-  if (!steps.every(isHarmless)) return;
-  for (const { step, outcome } of steps)
-    if (step.op === 'cas') check(step, outcome?.['current'], isTyped);
+  if (!steps.every(({ op }, i) => isReadOnly(op, true) || outcomes[i]?.['swapped'] === false))
+    return;
+  for (const [i, step] of steps.entries())
+    if (step.op === 'cas') check(step, outcomes[i]?.['current'], isTyped);
   if (result['succeeded']) return;
   for (const condition of parsed.if ?? []) {
     const expected = findDoubtfulValue(condition, isTyped);
@@ -53,11 +48,6 @@ export async function rejectInexactExpectation(
     if (!sameValue(expected, new Raw(pack(read['value'])), 'canonical'))
       check(condition, read['value'], isTyped);
   }
-}
-
-function listSteps(txn: ParsedOperation<'txn'>, { succeeded, results }: Result) {
-  const steps = (succeeded ? txn.then : txn.else) ?? [];
-  return steps.map((step, i) => ({ step, outcome: (results as readonly Result[])[i] }));
 }
 
 /** Returns the expected value, unless it can only be exact. */

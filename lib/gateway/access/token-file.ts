@@ -97,9 +97,8 @@ function parseEntries(entries: readonly TokenEntry[]): TokenFile {
   let records = entries.flatMap((entry) => tryParse(problems, () => parseRecord(entry)) ?? []);
   // Either of two conflicting entries may be the one that was meant to be replaced, so neither counts.
   for (const field of ['name', 'sha256', 'leaseKey'] as const) {
-    const counts = new Map<unknown, number>();
-    for (const { [field]: value } of entries) counts.set(value, (counts.get(value) ?? 0) + 1);
-    const isUnique = (record: TokenRecord): boolean => counts.get(record[field]) === 1;
+    const groups = Map.groupBy(entries, (entry) => entry[field]);
+    const isUnique = (record: TokenRecord): boolean => groups.get(record[field])?.length === 1;
     for (const { name } of records.filter((record) => !isUnique(record)))
       problems.push(`the token ${name} has the ${field} of another; delete one of the entries`);
     records = records.filter(isUnique);

@@ -23,6 +23,7 @@ const BEARER = /^Bearer +(\S+)$/i;
  * edit that damaged it may have been meant to remove one.
  */
 export class Tokens {
+  isReadable: boolean;
   readonly #path: string;
   /** The name of the file on the host when the gateway started, if it is bind-mounted. */
   readonly #mountedName: string | null;
@@ -30,7 +31,6 @@ export class Tokens {
   readonly #logger: Logger;
   #byHash: ReadonlyMap<string, Token> = new Map();
   #version: string;
-  #isReadable: boolean;
   /** The hashes of all entries, including the invalid ones. */
   #listedHashes: ReadonlySet<unknown> = new Set();
   readonly #fileLog: ProblemLog;
@@ -46,11 +46,7 @@ export class Tokens {
     this.#version = readFileVersion(path);
     this.#mountedName = readMountedName(path);
     if (this.#mountedName !== null) logger.warn('access.mounted', { path, command: 'tokens' });
-    this.#isReadable = this.#load();
-  }
-
-  get isReadable(): boolean {
-    return this.#isReadable;
+    this.isReadable = this.#load();
   }
 
   get count(): number {
@@ -102,16 +98,12 @@ export class Tokens {
   }
 
   #explainInvalid(hash: string, message: string): Error {
-    if (this.isReadable && this.#listedHashes.has(hash))
-      return rejection(
-        'NOT_READY',
-        "the entry of this token is invalid; the gateway's log says how to repair it",
-      );
-    if (this.isReadable) return rejection('UNAUTHORIZED', message, 401);
-    return rejection(
-      'NOT_READY',
-      'the gateway cannot read its token file; retry, and see its log if this lasts',
-    );
+    if (this.isReadable && !this.#listedHashes.has(hash))
+      return rejection('UNAUTHORIZED', message, 401);
+    const problem = this.isReadable
+      ? "the entry of this token is invalid; the gateway's log says how to repair it"
+      : 'the gateway cannot read its token file; retry, and see its log if this lasts';
+    return rejection('NOT_READY', problem);
   }
 
   reload(): void {
@@ -121,12 +113,12 @@ export class Tokens {
     try {
       if (!this.#load())
         throwConfigError(`${this.#path} is empty; finish writing it, or run raftmq tokens add`);
-      this.#isReadable = true;
+      this.isReadable = true;
       this.#fileLog.update(null);
       this.#logger.info('gateway.reloaded', { path: this.#path });
     } catch (error) {
       this.#fileLog.update((error as Error).message);
-      this.#isReadable = false;
+      this.isReadable = false;
     }
   }
 

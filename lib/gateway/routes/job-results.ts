@@ -89,10 +89,8 @@ export async function acknowledgeWithResults(
   try {
     return await send(args);
   } catch (error) {
-    if (
-      !(error instanceof RaftmqError && error.code === 'TOO_LARGE' && error.outcome === 'rejected')
-    )
-      throw error;
+    if (!(error instanceof RaftmqError)) throw error;
+    if (error.code !== 'TOO_LARGE' || error.outcome !== 'rejected') throw error;
     const given = args['results'] as readonly JobResult[];
     const dropped = findLargest(given, count);
     if (dropped.length === 0) throw error;
@@ -100,9 +98,7 @@ export async function acknowledgeWithResults(
       dropped.includes(it.id) ? { id: it.id, error: TOO_LARGE } : it,
     );
     const reply = await acknowledgeWithResults(send, { ...args, results }, 2 * count);
-    const { lost = [], unstored = [] } = reply as Partial<
-      Record<'lost' | 'unstored', readonly number[]>
-    >;
+    const { lost = [], unstored = [] } = reply as { lost?: number[]; unstored?: number[] };
     return {
       ...reply,
       unstored: [...new Set([...dropped, ...unstored])].filter((id) => !lost.includes(id)),

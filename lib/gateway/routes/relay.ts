@@ -56,18 +56,14 @@ function shortenReason(reason: unknown, error: unknown): string | null {
 }
 
 function isUpkeep(call: Call, { parsed }: Operation): boolean {
-  if (parsed.op !== 'txn') return isUpkeepOperation(parsed);
-  return call.isSmall && [parsed.then, parsed.else].some((steps) => steps?.some(isUpkeepOperation));
-}
-
-function isUpkeepOperation({ op }: { readonly op: string }): boolean {
-  return findOperation(op, true)?.isUpkeep === true;
+  const isMarked = ({ op }: { readonly op: string }) => findOperation(op, true)?.isUpkeep === true;
+  if (parsed.op !== 'txn') return isMarked(parsed);
+  return call.isSmall && [parsed.then, parsed.else].some((steps) => steps?.some(isMarked));
 }
 
 const CREATING_OPERATIONS: ReadonlySet<unknown> = new Set(
   Object.entries(OPERATIONS).flatMap(([op, { args }]) => ('owner' in args ? op : [])),
 );
-const BRANCHES = ['then', 'else'];
 
 /**
  * Returns the operation with the token as its `owner` wherever it may create a lease or a queue. The
@@ -101,7 +97,7 @@ function addTo({ grants, owner }: Token, op: unknown, args: Arguments): Argument
 
 function addToSteps(token: Token, txn: Arguments): Arguments {
   let result = txn;
-  for (const branch of BRANCHES) {
+  for (const branch of ['then', 'else']) {
     const steps = (txn[branch] ?? []) as readonly Arguments[];
     const owned = steps.map((step) => addTo(token, step['op'], step));
     if (owned.some((step, i) => step !== steps[i])) result = { ...result, [branch]: owned };

@@ -113,7 +113,11 @@ export class Takes {
       } catch (error) {
         if (!(error instanceof RaftmqError) || error.code === 'LEASE_EXPIRED') throw error;
         if (error.outcome === 'unknown') take.result = null;
-        if (error.outcome === 'rejected' || isOver()) throw take.result ? error : toUnknown(error);
+        if (error.outcome !== 'rejected' && !isOver()) continue;
+        // An error describes only the last attempt, and an earlier one may have claimed jobs.
+        throw take.result
+          ? error
+          : new RaftmqError(error.op, { ...error.reply, outcome: 'unknown' });
       }
     }
   }
@@ -143,9 +147,4 @@ export class Takes {
 function createKeptError(interruption: Error | null): Error | null {
   if (interruption === HUNG_UP || !(interruption instanceof HttpError)) return interruption;
   return new HttpError({ ...interruption.reply, outcome: 'unknown' });
-}
-
-/** An error describes only the last attempt, and an earlier one may have claimed jobs. */
-function toUnknown({ op, reply }: RaftmqError): RaftmqError {
-  return new RaftmqError(op, { ...reply, outcome: 'unknown' });
 }

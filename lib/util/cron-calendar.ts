@@ -1,9 +1,4 @@
-import {
-  type DaysOfMonth,
-  type DaysOfWeek,
-  LAST_OCCURRENCE,
-  FIELD_PARSERS as parse,
-} from './cron-fields.ts';
+import { type CronFields, LAST_OCCURRENCE, parseFields } from './cron-fields.ts';
 
 const DAY_MS = 86_400_000;
 /** February 29 falls on each day of the week within 40 years, and no kind of month is rarer. */
@@ -15,28 +10,18 @@ const [SUNDAY, SATURDAY] = [0, 6];
  * search of croner, which would block Raft's thread a hundred times as long if an expression never matches.
  */
 export class CronCalendar {
-  readonly #seconds: readonly number[];
-  readonly #minutes: readonly number[];
-  readonly #hours: readonly number[];
-  readonly #daysOfMonth: DaysOfMonth;
-  readonly #months: readonly number[];
-  readonly #daysOfWeek: DaysOfWeek;
+  readonly #fields: CronFields;
 
   /**
    * @param fields The six fields, from the second to the day of the week.
    * @throws {Error} If a field is invalid.
    */
   constructor(fields: readonly string[]) {
-    this.#seconds = parse.seconds(fields);
-    this.#minutes = parse.minutes(fields);
-    this.#hours = parse.hours(fields);
-    this.#daysOfMonth = parse.daysOfMonth(fields);
-    this.#months = parse.months(fields);
-    this.#daysOfWeek = parse.daysOfWeek(fields);
+    this.#fields = parseFields(fields);
   }
 
   get matchesEveryHour(): boolean {
-    return this.#hours.length === 24;
+    return this.#fields.hours.length === 24;
   }
 
   /** Returns the first match at or after a whole second, or infinity. Both are written as UTC. */
@@ -49,12 +34,12 @@ export class CronCalendar {
 
   /** Returns the first matching second of a day from the given one, or `null`. */
   #findTime(from: number): number | null {
-    for (const hour of this.#hours) {
+    for (const hour of this.#fields.hours) {
       if ((hour + 1) * 3600 <= from) continue;
-      for (const minute of this.#minutes) {
+      for (const minute of this.#fields.minutes) {
         const start = hour * 3600 + minute * 60;
         if (start + 60 <= from) continue;
-        const second = this.#seconds.find((value) => start + value >= from);
+        const second = this.#fields.seconds.find((value) => start + value >= from);
         if (second !== undefined) return start + second;
       }
     }
@@ -65,7 +50,7 @@ export class CronCalendar {
     const from = new Date(fromMs);
     const [year, firstMonth] = [from.getUTCFullYear(), from.getUTCMonth()];
     for (let month = firstMonth; month < firstMonth + SEARCHED_MONTHS; month++) {
-      if (!this.#months.includes(month % 12)) continue;
+      if (!this.#fields.months.includes(month % 12)) continue;
       const startMs = Date.UTC(year, month);
       const length = (Date.UTC(year, month + 1) - startMs) / DAY_MS;
       const days = this.#matchDays(length, new Date(startMs).getUTCDay());
@@ -77,8 +62,9 @@ export class CronCalendar {
 
   /** Returns a bit for each matching day of a month. Bits beyond its length mean nothing. */
   #matchDays(length: number, firstDayOfWeek: number): number {
-    const { days, nearestWeekdays, hasLastDay, hasLastWeekday, isWildcard } = this.#daysOfMonth;
-    const { occurrences, needsDayOfMonth } = this.#daysOfWeek;
+    const { days, nearestWeekdays, hasLastDay, hasLastWeekday, isWildcard } =
+      this.#fields.daysOfMonth;
+    const { occurrences, needsDayOfMonth } = this.#fields.daysOfWeek;
     let byDate = hasLastDay ? 1 << (length - 1) : 0;
     for (const day of days) byDate |= 1 << day;
     for (const day of nearestWeekdays)

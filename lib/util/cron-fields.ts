@@ -9,27 +9,12 @@ const CACHED_TEXTS_MAX = 1000;
 /** For each day of the week, croner sets bits 0 to 4 for its nth occurrence, and this for its last. */
 export const LAST_OCCURRENCE = 32;
 
-/** Days are counted from 0, as are months. */
-export type DaysOfMonth = {
-  readonly days: readonly number[];
-  readonly nearestWeekdays: readonly number[];
-  readonly hasLastDay: boolean;
-  readonly hasLastWeekday: boolean;
-  readonly isWildcard: boolean;
-};
-
-export type DaysOfWeek = {
-  /** The occurrences of each day from Sunday, or `null` for a wildcard. */
-  readonly occurrences: readonly number[] | null;
-  readonly needsDayOfMonth: boolean;
-};
-
-/** Each function takes the six fields of an expression, and throws if its own is invalid. */
-export const FIELD_PARSERS = {
+/** Days are counted from 0, as are months. Each function throws if its own field is invalid. */
+const FIELD_PARSERS = {
   seconds: createParser(0, ({ second }) => listIndexes(second)),
   minutes: createParser(1, ({ minute }) => listIndexes(minute)),
   hours: createParser(2, ({ hour }) => listIndexes(hour)),
-  daysOfMonth: createParser<DaysOfMonth>(3, (pattern) => ({
+  daysOfMonth: createParser(3, (pattern) => ({
     days: listIndexes(pattern.day),
     nearestWeekdays: listIndexes(pattern.nearestWeekdays),
     hasLastDay: pattern.lastDayOfMonth,
@@ -37,11 +22,25 @@ export const FIELD_PARSERS = {
     isWildcard: pattern.starDOM,
   })),
   months: createParser(4, ({ month }) => listIndexes(month)),
-  daysOfWeek: createParser<DaysOfWeek>(5, (pattern) => ({
+  daysOfWeek: createParser(5, (pattern) => ({
+    /** The occurrences of each day from Sunday, or `null` for a wildcard. */
     occurrences: pattern.starDOW ? null : pattern.dayOfWeek,
     needsDayOfMonth: pattern.useAndLogic,
   })),
 };
+
+export type CronFields = Readonly<ReturnType<typeof parseFields>>;
+
+export function parseFields(fields: readonly string[]) {
+  return {
+    seconds: FIELD_PARSERS.seconds(fields),
+    minutes: FIELD_PARSERS.minutes(fields),
+    hours: FIELD_PARSERS.hours(fields),
+    daysOfMonth: FIELD_PARSERS.daysOfMonth(fields),
+    months: FIELD_PARSERS.months(fields),
+    daysOfWeek: FIELD_PARSERS.daysOfWeek(fields),
+  };
+}
 
 function createParser<Field>(
   position: number,

@@ -27,16 +27,14 @@ export type PortReservation = { readonly ports: readonly number[]; release(): vo
 
 /** Reserves consecutive unused loopback TCP ports. */
 export async function reservePorts(count: number): Promise<PortReservation> {
-  let reservation: PortReservation | null = null;
-  for (let tried = 0; reservation === null && tried < PORT_COUNT; tried += count) {
+  for (let tried = 0; tried < PORT_COUNT; tried += count) {
     // The range is taken before the first wait, so that concurrent calls do not interleave.
     const first = nextOffset + count > PORT_COUNT ? 0 : nextOffset;
     nextOffset = first + count;
-    reservation = await tryReservePorts(
-      Array.from({ length: count }, (_, i) => FIRST_PORT + first + i),
-    );
+    const ports = Array.from({ length: count }, (_, i) => FIRST_PORT + first + i);
+    const reservation = await tryReservePorts(ports);
+    if (reservation !== null) return reservation;
   }
-  if (reservation !== null) return reservation;
   throw new TransportError(`cannot find ${count} free ports in a row on 127.0.0.1`);
 }
 

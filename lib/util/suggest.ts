@@ -7,10 +7,7 @@ export function nearest(word: string, names: Iterable<string>): string | null {
     if (word.length > 2 * name.length) return Number.POSITIVE_INFINITY;
     const [a, b] = [word.toLowerCase(), name.toLowerCase()];
     // Swapped letters count as one mistake, or no short name would be suggested for them.
-    return Math.min(
-      distance(a, b),
-      sortLetters(a) === sortLetters(b) ? 1 : Number.POSITIVE_INFINITY,
-    );
+    return sortLetters(a) === sortLetters(b) ? Math.min(distance(a, b), 1) : distance(a, b);
   };
   const similar = [...names].filter((name) => measure(name) <= Math.ceil(name.length / 3));
   return similar.sort((a, b) => measure(a) - measure(b))[0] ?? null;

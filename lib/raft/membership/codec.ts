@@ -43,7 +43,7 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
 
 /** Decodes a configuration, or returns a description of what is wrong with it. It never throws. */
 export function decodeConfiguration(payload: Uint8Array): Configuration | string {
-  return toConfiguration(parseJson(payload));
+  return toConfiguration(attempt(() => JSON.parse(Buffer.from(payload).toString())));
 }
 
 /** Validates parsed JSON. Returns the configuration, or a description of what is wrong with it. */
@@ -86,10 +86,6 @@ export function toConfiguration(value: unknown): Configuration | string {
     ...(version !== undefined && { version }),
     ...(history !== undefined && { history }),
   };
-}
-
-function parseJson(payload: Uint8Array): unknown {
-  return attempt(() => JSON.parse(Buffer.from(payload).toString()));
 }
 
 function isNodeIdList(value: unknown): value is readonly NodeId[] {

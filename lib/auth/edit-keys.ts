@@ -65,7 +65,7 @@ export function addClient(
         `or first run raftmq keys remove ${name}`,
     );
   }
-  const generatedPair: KeyPair | null = publicFile === null ? generateKeyPair() : null;
+  const generatedPair = publicFile === null ? generateKeyPair() : null;
   const publicKey = generatedPair?.publicKey ?? readKeyFile(publicFile as string).publicKey;
   const other = readClients(directory).get(publicKey);
   if (other)

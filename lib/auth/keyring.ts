@@ -134,35 +134,20 @@ export function reloadKeyring(
   // A directory that is missing or unreadable as a whole revokes nothing.
   const landmark = listed ? join(directory, CLIENTS_DIRECTORY) : toClusterKeyPath(directory);
   if (pairs === null && !existsSync(landmark)) return { keyring: previous, problems };
-  const clients = pairs === null ? withoutRevoked(previous.clients, found) : found;
-  const entries = listUnrevoked(previous, directory, found);
-  const suspended = new Map(entries.filter(([key]) => !clients.has(key)));
-  return { keyring: { ...base, clients, ...(suspended.size > 0 && { suspended }) }, problems };
-}
-
-/** Returns the clients of `previous` whose files have neither been removed nor hold another key. */
-function listUnrevoked(
-  previous: Keyring,
-  directory: string,
-  found: Keyring['clients'],
-): readonly (readonly [string, AuthorizedClient])[] {
-  const names = tryParse([], () => new Set(listClientNames(directory)));
-  const usableNames = new Set([...found.values()].map(({ name }) => name));
-  return [...previous.clients, ...(previous.suspended ?? [])].filter(
-    ([key, { name }]) => found.has(key) || ((names?.has(name) ?? true) && !usableNames.has(name)),
-  );
-}
-
-/** A directory in which a node could not start may be unsafe, so it can only revoke keys and roles. */
-function withoutRevoked(
-  clients: Keyring['clients'],
-  found: Keyring['clients'],
-): Keyring['clients'] {
-  const kept = [...clients].flatMap(([key, client]) => {
+  const kept = [...previous.clients].flatMap(([key, client]) => {
     const current = found.get(key);
     return current ? [[key, selectLowerRole(client, current)] as const] : [];
   });
-  return new Map(kept);
+  // A directory in which a node could not start may be unsafe, so it can only revoke keys and roles.
+  const clients = pairs === null ? new Map(kept) : found;
+  const names = tryParse([], () => new Set(listClientNames(directory)));
+  const usableNames = new Set([...found.values()].map(({ name }) => name));
+  // The files of these clients have neither been removed nor hold another key.
+  const unrevoked = [...previous.clients, ...(previous.suspended ?? [])].filter(
+    ([key, { name }]) => found.has(key) || ((names?.has(name) ?? true) && !usableNames.has(name)),
+  );
+  const suspended = new Map(unrevoked.filter(([key]) => !clients.has(key)));
+  return { keyring: { ...base, clients, ...(suspended.size > 0 && { suspended }) }, problems };
 }
 
 /** Returns the usable client keys, and adds the problems of the others to `problems`. */

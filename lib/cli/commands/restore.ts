@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { isOnOneHost, listVoters } from '../../tools/backup/embedded-cluster.ts';
-import { readBackupMetadata, restoreNodes } from '../../tools/backup/restore.ts';
+import { openBackup, restoreNodes } from '../../tools/backup/restore.ts';
 import { checkNoOtherNodes } from '../../tools/backup/restore-directories.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
@@ -23,7 +23,7 @@ export async function run(args: ParsedArgs<typeof RESTORE>): Promise<number> {
   const { in: option, id, json } = args.options;
   const [file, other] = [option ?? [], args.positionals].flat();
   if (!file || other) throwConfigError('specify one backup file; usage: raftmq restore FILE');
-  const { cluster: oldName, snapshot } = await readBackupMetadata(file);
+  const { cluster: oldName, snapshot } = (await openBackup(file)).metadata;
   const { configuration, checksum, index, term, rev } = snapshot;
   const old = { cluster: oldName, configuration, members: listVoters(configuration) };
   const plan = planCluster(args, config, old);

@@ -23,7 +23,6 @@ import {
   checkNotRunning,
   estimateData,
   measureSnapshot,
-  type RebuildOptions,
   runsDatabase,
   type StoppedNode,
   withRebuiltDatabase,
@@ -104,7 +103,16 @@ export async function forceNewCluster(
   const target = resolve(data, `${source.node}`);
   checkRecoverable(source, target, newCluster);
   const disk = findSmallestDisk([target]);
-  const options = await planRebuild(source, disk, limits);
+  // The history and the journal get a share of the new disk, which may be the smaller one.
+  const { historyLimit, margin } = computeShares(disk.free);
+  const history = { ...limits.history, bytes: Math.min(limits.history.bytes, historyLimit) };
+  const contents = await measureSnapshot(source);
+  const options = {
+    directory: join(target, REBUILD_DIRECTORY),
+    limits: { ...limits, history },
+    memtableBytes: Math.min(DEFAULT_LIMITS.generationBytes, margin),
+    omitsHistory: contents !== null && !fitsHistory(contents, disk.free),
+  };
   let isRebuilt = false;
   const { snapshot } = await fillDirectories([target], async () => {
     const written = await withRebuiltDatabase(source, options, progress, async (database) => {
@@ -127,21 +135,4 @@ export async function forceNewCluster(
     throw !isRebuilt && isNoSpaceError(error) ? createRebuildError(disk, error) : error;
   });
   return snapshot;
-}
-
-/** Limits the history and the journal to a share of the new disk, which may be the smaller one. */
-async function planRebuild(
-  source: StoppedNode,
-  { root, free }: TargetDisk,
-  limits: KvLimits,
-): Promise<RebuildOptions> {
-  const { historyLimit, margin } = computeShares(free);
-  const history = { ...limits.history, bytes: Math.min(limits.history.bytes, historyLimit) };
-  const contents = await measureSnapshot(source);
-  return {
-    directory: join(root, REBUILD_DIRECTORY),
-    limits: { ...limits, history },
-    memtableBytes: Math.min(DEFAULT_LIMITS.generationBytes, margin),
-    omitsHistory: contents !== null && !fitsHistory(contents, free),
-  };
 }

@@ -58,9 +58,15 @@ export async function restoreNodes(
   progress: Progress,
   warn: Warn,
 ): Promise<Snapshot> {
-  const backup = await openBackup(resolve(file), newCluster);
-  const { snapshot } = backup.metadata;
-  const origin = computeOrigin(snapshot.checksum, newCluster);
+  const path = resolve(file);
+  const backup = await openBackup(path);
+  const { cluster: oldName, snapshot } = backup.metadata;
+  checkNewClusterName(path, oldName, snapshot.configuration, newCluster);
+  const version = enabledVersion(snapshot.configuration);
+  checkVersionSupported(path, version, newCluster.maxSupportedVersion);
+  // A restore enables a cluster version without asking any member, so nodes that were restored at
+  // different versions begin with different states.
+  const origin = (snapshot.checksum ^ (newCluster.maxSupportedVersion ?? NEWEST_VERSION)) >>> 0;
   const targets = nodes.map((node) => ({ node, root: join(data, `${node}`) }));
   // A run that was killed while it removed the markers has completed some of the directories.
   const isResuming = targets.some(({ root }) => hasRestoreMarker(root));
@@ -86,17 +92,6 @@ export async function restoreNodes(
     return { origin };
   });
   return snapshot;
-}
-
-/**
- * A restore enables a cluster version without asking any member, so nodes that were restored at
- * different versions begin with different states.
- */
-function computeOrigin(
-  checksum: number,
-  { maxSupportedVersion = NEWEST_VERSION }: NewCluster,
-): number {
-  return (checksum ^ maxSupportedVersion) >>> 0;
 }
 
 /** Returns the directories in `data` of the members that earlier runs have completed. */
@@ -145,30 +140,22 @@ async function fitToDisk(
 }
 
 /** @throws {StorageError} if the file is unreadable or is not a backup. */
-export async function readBackupMetadata(file: string): Promise<SnapshotMetadata> {
+export async function openBackup(file: string): Promise<SnapshotFile> {
   const path = resolve(file);
-  const metadata = await withFile(readOnlyDisk(dirname(path)), basename(path), readMetadata);
-  if (typeof metadata !== 'string') return metadata;
+  const [disk, name] = [readOnlyDisk(dirname(path)), basename(path)];
+  const metadata = await withFile(disk, name, readMetadata);
+  if (typeof metadata !== 'string') return new SnapshotFile(disk, metadata, name);
   const remedy = 'specify a file that raftmq backup wrote, or use another copy of it';
   throw new StorageError('CORRUPT', `${path} is not a valid backup: ${metadata}; ${remedy}`);
 }
 
 /** @throws {StorageError} if the file is not a backup, or any part of it fails its checksum. */
 export async function verifyBackup(file: string, progress: Progress): Promise<SnapshotMetadata> {
-  const path = resolve(file);
-  const metadata = await readBackupMetadata(path);
-  const backup = new SnapshotFile(readOnlyDisk(dirname(path)), metadata, basename(path));
+  const backup = await openBackup(file);
+  const { metadata } = backup;
   progress.start('verifying the backup', metadata.snapshot.bytes);
   await countWrites(backup.source(metadata), progress)(async () => {});
   return metadata;
-}
-
-async function openBackup(path: string, newCluster: NewCluster): Promise<SnapshotFile> {
-  const metadata = await readBackupMetadata(path);
-  checkNewClusterName(path, metadata.cluster, metadata.snapshot.configuration, newCluster);
-  const version = enabledVersion(metadata.snapshot.configuration);
-  checkVersionSupported(path, version, newCluster.maxSupportedVersion);
-  return new SnapshotFile(readOnlyDisk(dirname(path)), metadata, basename(path));
 }
 
 /**

@@ -16,7 +16,6 @@ import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
 import { findNewestIntact } from '../../storage/recover-node.ts';
-import type { SnapshotFile } from '../../storage/snapshot/content.ts';
 import { readEntries } from '../../storage/wal/segment-files.ts';
 import { StorageError } from '../../util/errors.ts';
 import { measureDatabase } from '../doctor/measure-database.ts';
@@ -33,8 +32,12 @@ export async function inspectStoppedNode(root: string, progress: Progress = NO_P
   const identity = await requireIdentity(root);
   await using log = await openIntactLog(root, progress);
   progress.start('verifying the snapshot');
-  const snapshot = await findUsableSnapshot(log);
   const entryIndex = log.scan?.entryIndex;
+  const candidates = log.snapshotFiles.filter(
+    ({ position }) =>
+      (log.isReplaced && position.index === log.snapshot?.index) || entryIndex?.contains(position),
+  );
+  const snapshot = await findNewestIntact(candidates, entryIndex?.base.index ?? 0);
   // A snapshot whose last entry is not in the log replaces the log, including any later entries.
   const replacesLog = snapshot !== null && !entryIndex?.contains(snapshot.position);
   const logged = replacesLog ? snapshot.position : (entryIndex?.last ?? ORIGIN);
@@ -108,7 +111,7 @@ function findBasePath({ root, snapshot, salvaged }: StoppedNode): string | null 
   return salvaged ? join(nodePaths(root).dbPath, FILE_NAME) : (snapshot?.path ?? null);
 }
 
-export type RebuildOptions = Pick<DatabaseOptions, 'directory' | 'limits' | 'memtableBytes'> & {
+type RebuildOptions = Pick<DatabaseOptions, 'directory' | 'limits' | 'memtableBytes'> & {
   /** Whether to load the snapshot without its change history. */
   readonly omitsHistory?: boolean;
 };
@@ -168,22 +171,7 @@ async function applyLog(
   }
 }
 
-/** Returns the snapshot to rebuild from, or null if none is intact. */
-function findUsableSnapshot({
-  snapshotFiles,
-  scan,
-  snapshot,
-  isReplaced,
-}: ReadableLog): Promise<SnapshotFile | null> {
-  const candidates = snapshotFiles.filter(({ position }) => {
-    return (
-      (isReplaced && position.index === snapshot?.index) || scan?.entryIndex.contains(position)
-    );
-  });
-  return findNewestIntact(candidates, scan?.entryIndex.base.index ?? 0);
-}
-
-export function findLatestConfiguration(log: ReadableLog): ConfigurationAt | null {
+function findLatestConfiguration(log: ReadableLog): ConfigurationAt | null {
   const { scan, isReplaced, snapshotFiles, snapshot } = log;
   const inLog = isReplaced ? undefined : scan?.configurations.at(-1);
   if (inLog !== undefined) return inLog;

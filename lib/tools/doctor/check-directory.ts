@@ -12,7 +12,6 @@ import { hasRestoreMarker } from '../../storage/data-dir/restore-marker.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
 import { checkGap } from '../../storage/recover-node.ts';
 import type { SnapshotFile } from '../../storage/snapshot/content.ts';
-import type { LogScan } from '../../storage/wal/scan.ts';
 import { segmentName } from '../../storage/wal/segment.ts';
 import { FIRST_SEGMENT_BYTES } from '../../storage/wal/segment-writer.ts';
 import { countReads, NO_PROGRESS, type Progress } from '../progress.ts';
@@ -21,7 +20,7 @@ import { checkFileNames, checkPermissions, checkRecordings } from './check-files
 import { checkSnapshots } from './check-snapshots.ts';
 import { checkBudget, checkInodes, checkSpaceFor } from './check-space.ts';
 import { type CheckResult, type Finding, fatal, note, ok, runCheck, warning } from './finding.ts';
-import { findLostIdentity, type ReadableLog, readLog } from './read-log.ts';
+import { findLostIdentity, readLog } from './read-log.ts';
 
 export type DoctorOptions = {
   /** The configured cluster to compare the directory with, or null to skip the comparison. */
@@ -172,22 +171,17 @@ async function* checkLog(root: string, progress: Progress) {
   const preallocatedBytes = preallocated
     .map((path) => statSync(path, { throwIfNoEntry: false })?.size ?? 0)
     .reduce((sum, bytes) => sum + bytes, 0);
-  yield ok(describeLog(log, scan));
+  const { hard, sequence } = scan;
   const { last, base } = scan.entryIndex;
-  return { last: last.index, base: base.index, preallocatedBytes };
-}
-
-function describeLog(
-  { segments, holder }: ReadableLog,
-  { entryIndex, hard, sequence }: LogScan,
-): string {
-  const { base, last } = entryIndex;
-  const count = last.index - base.index;
-  const range = count === 0 ? 'no entries' : `entries ${base.index + 1} to ${last.index}`;
+  const range =
+    last.index === base.index ? 'no entries' : `entries ${base.index + 1} to ${last.index}`;
   const vote = hard.vote === null ? 'no vote' : `voted for node ${hard.vote}`;
   const runningNote =
     holder !== null ? '; the end of the log is not checked because the node is running' : '';
-  return `segments: ${segments.length}, batches: ${sequence}, all intact: ${range}, term ${hard.term}, ${vote}${runningNote}`;
+  yield ok(
+    `segments: ${log.segments.length}, batches: ${sequence}, all intact: ${range}, term ${hard.term}, ${vote}${runningNote}`,
+  );
+  return { last: last.index, base: base.index, preallocatedBytes };
 }
 
 /** Checks that the database is consistent with the log, or can be rebuilt from a snapshot. */

@@ -43,7 +43,8 @@ export function* checkPermissions(
   }
   const owner = statSync(root).uid;
   const foreignOwned: string[] = [];
-  const files = listNodeFiles(root);
+  const known = listEntries(root).filter(({ isKnown }) => isKnown);
+  const files = [root, ...known.map(({ path }) => path)];
   for (const path of files) {
     const stats = statSync(path, { throwIfNoEntry: false });
     const error = findAccessError(path, access, requiredAccess(relative(root, path), stats));
@@ -61,17 +62,6 @@ export function* checkPermissions(
       `${first}${foreignOwned.length > 1 ? ` and ${foreignOwned.length - 1} more` : ''}: owned by a different user than ${root}, probably because the wrong user started the node; use chown to give all files the same owner`,
     );
   } else yield ok(`${files.length} files and directories, all with the same owner`);
-}
-
-/** Returns the directory itself and every file or subdirectory in it that a node would create. */
-function listNodeFiles(root: string): readonly string[] {
-  const files = SUBDIRECTORIES.flatMap((subdirectory) => {
-    const known = listNames(join(root, subdirectory)).filter((name) =>
-      isKnownFile(subdirectory, name),
-    );
-    return known.map((name) => join(root, subdirectory, name));
-  });
-  return [root, ...files];
 }
 
 /** Returns the permissions that a starting node needs for a path within its directory. */
@@ -94,19 +84,24 @@ function findAccessError(path: string, access: typeof accessSync, mode: number) 
   }
 }
 
+/** Lists the files and subdirectories of a node. `isKnown` is true for those that a node would create. */
+function listEntries(root: string) {
+  return SUBDIRECTORIES.flatMap((parent) =>
+    listNames(join(root, parent)).map((name) => {
+      return { parent, name, path: join(root, parent, name), isKnown: isKnownFile(parent, name) };
+    }),
+  );
+}
+
 export function* checkFileNames(root: string): Generator<CheckResult> {
-  for (const subdirectory of SUBDIRECTORIES) {
-    for (const name of listNames(join(root, subdirectory))) {
-      const path = join(root, subdirectory, name);
-      if (!isKnownFile(subdirectory, name)) {
-        yield note(`${path}: ignored because it is not a raftmq file`);
-      } else if (subdirectory === 'wal' && isTemporary(name)) {
-        const message = `${path}: temporary file of an unfinished segment; it holds no data, and the node will remove it at startup`;
-        yield note(message);
-      } else if (subdirectory === 'snapshots' && classifyFileName(name) === 'temporary') {
-        const message = `${path}: temporary file of an unfinished snapshot; the node will remove it at startup`;
-        yield note(message);
-      }
+  for (const { parent, name, path, isKnown } of listEntries(root)) {
+    if (!isKnown) yield note(`${path}: ignored because it is not a raftmq file`);
+    else if (parent === 'wal' && isTemporary(name)) {
+      const message = `${path}: temporary file of an unfinished segment; it holds no data, and the node will remove it at startup`;
+      yield note(message);
+    } else if (parent === 'snapshots' && classifyFileName(name) === 'temporary') {
+      const message = `${path}: temporary file of an unfinished snapshot; the node will remove it at startup`;
+      yield note(message);
     }
   }
 }
@@ -115,17 +110,16 @@ export function* checkRecordings(root: string): Generator<CheckResult> {
   const directory = join(root, 'flight');
   const names = listNames(directory).filter((name) => isKnownFile('flight', name));
   let turns = 0;
-  let unreadable = 0;
+  let readable = 0;
   for (const name of names) {
     try {
       for (const segment of readRecording(join(directory, name))) turns += segment.turns.length;
+      readable += 1;
     } catch (error) {
       if (!(error instanceof RecordingError)) throw error;
-      unreadable += 1;
       yield note(`${error.message}; it may be removed`);
     }
   }
-  const readable = names.length - unreadable;
   if (readable > 0) yield ok(`${plural(readable, 'file')} with ${plural(turns, 'turn')}`);
 }
 

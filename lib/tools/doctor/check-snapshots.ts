@@ -8,6 +8,9 @@ import { listSnapshots, type SnapshotListing } from '../../storage/snapshot/stor
 import { countReads, NO_PROGRESS, type Progress } from '../progress.ts';
 import { type CheckResult, note, ok, warning } from './finding.ts';
 
+const DAMAGED =
+  'its content is damaged. The node can start if its database is intact or an older snapshot is usable: start it, and create a new snapshot with raftmq snapshot';
+
 /** Verifies every snapshot of a node, and returns those with readable metadata, newest first. */
 export async function* checkSnapshots(
   root: string,
@@ -19,10 +22,13 @@ export async function* checkSnapshots(
   const present: SnapshotFile[] = [];
   for (const file of snapshotFiles) {
     progress.start('verifying a snapshot', file.metadata.snapshot.bytes);
-    const isIntact = await verifyIfPresent(file);
+    const isIntact = await file.verify().catch((error: unknown) => {
+      if (existsSync(file.path)) throw error;
+      return null; // A running node has removed the file in the meantime.
+    });
     if (isIntact === null) continue;
     present.push(file);
-    yield isIntact ? ok(describeSnapshot(file)) : damageWarning(file);
+    yield isIntact ? ok(describeSnapshot(file)) : warning(`${file.path}: ${DAMAGED}`);
   }
   for (const name of parts) {
     const message = `${nodePaths(root).snapshotsPath}/${name}: partially received; the transfer resumes if the leader sends the same snapshot again, and otherwise the file is removed`;
@@ -57,16 +63,6 @@ function isRemovedFileError(error: unknown): boolean {
   return lstatSync(path, { throwIfNoEntry: false }) === undefined;
 }
 
-/** Returns null if a running node has removed the file in the meantime. */
-async function verifyIfPresent(file: SnapshotFile): Promise<boolean | null> {
-  try {
-    return await file.verify();
-  } catch (error) {
-    if (existsSync(file.path)) throw error;
-    return null;
-  }
-}
-
 function describeSnapshot({ path, metadata }: SnapshotFile): string {
   const { index, term, rev, bytes } = metadata.snapshot;
   const from = metadata.isReceived ? 'received' : 'created locally';
@@ -83,10 +79,4 @@ export function describeMembership({ configuration, configurationIndex }: Snapsh
   if (configuration.history !== undefined) parts.push(`cluster ID ${configuration.history}`);
   const members = parts.join('; ');
   return configurationIndex === undefined ? members : `${members} (entry ${configurationIndex})`;
-}
-
-function damageWarning({ path }: SnapshotFile): CheckResult {
-  return warning(
-    `${path}: its content is damaged. The node can start if its database is intact or an older snapshot is usable: start it, and create a new snapshot with raftmq snapshot`,
-  );
 }

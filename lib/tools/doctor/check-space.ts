@@ -37,7 +37,8 @@ export async function* checkBudget(
   quotaBytes: number,
   cluster: string | null,
 ): AsyncGenerator<CheckResult> {
-  const isRunning = isLocked(root);
+  // The check of the lock explains why it cannot be tested.
+  const isRunning = attempt(() => lockHolder(root)) !== null;
   const path = join(nodePaths(root).dbPath, FILE_NAME);
   const database = await measureDatabase(path, quotaBytes > 0 && !isRunning);
   const neighbors = (await findNeighbors(root, cluster)).map((it) =>
@@ -72,11 +73,6 @@ export async function* checkBudget(
   }
   if (quotaBytes > 0 && stored === undefined)
     yield note('the data could not be compared with db.quotaBytes; raftmq health does that');
-}
-
-/** The check of the lock explains why it cannot be tested. */
-function isLocked(root: string): boolean {
-  return attempt(() => lockHolder(root) !== null) ?? false;
 }
 
 /** Asks a running node, whose buffered writes count against the quota before they are in its file. */

@@ -1,6 +1,6 @@
 import { dirname, resolve } from 'node:path';
 import { enabledVersion } from '../../raft/membership/cluster-version.ts';
-import type { Configuration, Index } from '../../raft/types.ts';
+import type { Index } from '../../raft/types.ts';
 import { nodePaths } from '../../storage/data-dir/data-directory.ts';
 import { toStoredIdentity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
@@ -11,7 +11,6 @@ import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
 import { inspectWal, listLogFiles } from '../../storage/wal/recover.ts';
 import { type LogScan, type ReplayedBatch, scanLog } from '../../storage/wal/scan.ts';
 import {
-  type LogOwner,
   ownerChecksum,
   readOwnerChecksum,
   SECTOR_BYTES,
@@ -144,10 +143,13 @@ export async function findLostIdentity(
     ...logConfigurations,
     ...snapshots.map(({ snapshot }) => snapshot.configuration),
   ];
-  const clusterNames = new Set([...clusters, ...snapshots.map(({ cluster }) => cluster)]);
-  const owner = listCandidateOwners(configurations, clusterNames).find(
-    (candidate) => ownerChecksum(candidate) === log.check,
-  );
+  const names = new Set([...clusters, ...snapshots.map(({ cluster }) => cluster)]);
+  const owner = configurations
+    .flatMap(({ members }) => members)
+    .flatMap(({ id: node, incarnation }) =>
+      incarnation === null ? [] : [...names].map((cluster) => ({ cluster, node, incarnation })),
+    )
+    .find((candidate) => ownerChecksum(candidate) === log.check);
   const [first] = configurations;
   const last = logConfigurations.at(-1) ?? configurations.at(-1);
   if (!owner || !first || !last) return null;
@@ -156,15 +158,4 @@ export async function findLostIdentity(
   const cluster = { version, history: last.history ?? null, origin: readRestoreOrigin(root) };
   const identity = { ...owner, members, listens: null, removed: null, ...cluster, hasLog: true };
   return JSON.stringify(toStoredIdentity(identity));
-}
-
-function listCandidateOwners(
-  configurations: readonly Configuration[],
-  clusters: ReadonlySet<string>,
-): LogOwner[] {
-  return configurations
-    .flatMap(({ members }) => members)
-    .flatMap(({ id: node, incarnation }) =>
-      incarnation === null ? [] : [...clusters].map((cluster) => ({ cluster, node, incarnation })),
-    );
 }

@@ -58,7 +58,15 @@ export function resolveTarget(args: ConnectionArgs, port: 'client' | 'events' = 
 function findTarget(args: ConnectionArgs, port: 'client' | 'events'): Target {
   const listed = listEndpoints(args, port);
   const local = listed === null ? findLocalNodes(args) : null;
-  if (local !== null) return toLocalTarget(args, local, port);
+  if (local !== null) {
+    const { data, nodes } = local;
+    const own = resolveCredentials(args, true);
+    const history = nodes.find(({ clusterId }) => clusterId !== null)?.clusterId ?? undefined;
+    const endpoints = nodes.map((node) => node[port]);
+    const connection = { ...selectCredentials(own, nodes[0]), history };
+    // The client reads the secret itself, and prefers the key that the directory names.
+    return { options: { data, keys: own.keys }, data, endpoints, connection, advice: '' };
+  }
   const endpoints = listed ?? resolveConfig(args).nodes.map((node) => node[port]);
   const connection = resolveCredentials(args);
   const advice =
@@ -67,20 +75,6 @@ function findTarget(args: ConnectionArgs, port: 'client' | 'events'): Target {
         `To start a cluster, run: ${formatInvocation('start')}`
       : '';
   return { options: { endpoints, ...connection }, data: null, endpoints, connection, advice };
-}
-
-function toLocalTarget(
-  args: ConnectionArgs,
-  { data, nodes }: LocalNodes,
-  port: 'client' | 'events',
-): Target {
-  const own = resolveCredentials(args, true);
-  const credentials = selectCredentials(own, nodes[0]);
-  const history = nodes.find(({ clusterId }) => clusterId !== null)?.clusterId ?? undefined;
-  const endpoints = nodes.map((node) => node[port]);
-  const connection = { ...credentials, history };
-  // The client reads the secret itself, and prefers the key that the directory names.
-  return { options: { data, keys: own.keys }, data, endpoints, connection, advice: '' };
 }
 
 /** Returns the user's key file, or else what the node that was found through its directory requires. */

@@ -48,6 +48,5 @@ function withCauses(error: Error): string {
 }
 
 export function printError({ reason, stack }: ErrorReport): void {
-  const text = `error: ${reason}${stack === undefined ? '' : `\n${stack}`}`;
-  warn(`raftmq: ${text}`);
+  warn(`raftmq: error: ${reason}${stack === undefined ? '' : `\n${stack}`}`);
 }

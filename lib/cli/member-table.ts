@@ -3,8 +3,7 @@ import type { Member, Status } from '../client/common/operations.ts';
 import type { IncomingSnapshot } from '../server/observability/snapshot-transfers.ts';
 import { printable } from '../util/characters.ts';
 import { connectToEndpoint, type Target, tryStatus } from './connection-options.ts';
-import { readCondition } from './health/condition.ts';
-import { isOtherCluster } from './health/survey.ts';
+import { isOtherCluster, readCondition } from './health/survey.ts';
 import { formatTable } from './terminal.ts';
 
 /** The wait for a node that the cluster does not hear from either. Any other may only be far away. */

@@ -21,12 +21,11 @@ export class CommandLine extends Command {
       getOutHelpWidth: () => process.stdout.columns ?? 120,
       getErrHelpWidth: () => process.stderr.columns ?? 120,
       outputError: (text) =>
-        throwConfigError(text.trim().replaceAll('\n', ' '), this.#describeUsage()),
+        throwConfigError(
+          text.trim().replaceAll('\n', ' '),
+          `usage: ${this.createHelp().commandUsage(this)} (--help has the details)`,
+        ),
     });
-  }
-
-  #describeUsage(): string {
-    return `usage: ${this.createHelp().commandUsage(this)} (--help has the details)`;
   }
 
   /** The options of a wrapper may also follow its first argument, as in `lock NAME --try PROGRAM`. */

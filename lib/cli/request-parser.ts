@@ -94,9 +94,6 @@ const ttl: Reader = (words, name) => {
     `${name} must be a number of milliseconds, or null to keep the key; found ${JSON.stringify(word)}`,
   );
 };
-const withWord = (word: Word | null, read: (word: Word) => unknown): unknown => {
-  return word === null ? undefined : read(word);
-};
 
 /**
  * The parser for each argument type. Arguments of other types can be sent only in a JSON request.
@@ -109,13 +106,17 @@ const READERS = {
   int64,
   ttl,
   member: integer,
-  expect: (words, _, isTyped) =>
-    withWord(words.next(), isTyped ? parseTypedExpectation : parseExpectation),
-  value: (words, _, isTyped) =>
-    withWord(words.rest(), (word) => {
-      if (words instanceof Tokenizer) rejectOptionOrComment(word);
-      return isTyped ? parseTypedValue(word) : requireUntyped(parseValue(word.text));
-    }),
+  expect: (words, _, isTyped) => {
+    const word = words.next();
+    if (word === null) return undefined;
+    return isTyped ? parseTypedExpectation(word) : parseExpectation(word);
+  },
+  value: (words, _, isTyped) => {
+    const word = words.rest();
+    if (word === null) return undefined;
+    if (words instanceof Tokenizer) rejectOptionOrComment(word);
+    return isTyped ? parseTypedValue(word) : requireUntyped(parseValue(word.text));
+  },
 } as const satisfies Readonly<Partial<Record<keyof ArgumentValues | 'ttl', Reader>>>;
 
 /**

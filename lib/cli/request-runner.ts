@@ -185,15 +185,14 @@ export class KeyedSerialQueue {
     const started = writes ? this.#lastWriteStarted : null;
     if (blockers.length === 0 && started === null) return task();
     const ready = Promise.allSettled([...blockers.map(({ done }) => done), started]);
-    if (writes) this.#trackWriteStart(ready.then(() => {}));
+    if (writes) {
+      const ownStart = ready.then(() => {});
+      this.#lastWriteStarted = ownStart;
+      void ownStart.then(() => {
+        if (this.#lastWriteStarted === ownStart) this.#lastWriteStarted = null;
+      });
+    }
     return ready.then(task);
-  }
-
-  #trackWriteStart(started: Promise<void>): void {
-    this.#lastWriteStarted = started;
-    void started.then(() => {
-      if (this.#lastWriteStarted === started) this.#lastWriteStarted = null;
-    });
   }
 }
 

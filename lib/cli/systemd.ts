@@ -1,7 +1,6 @@
 /** Notifies systemd when `raftmq node` has started, as a unit with `Type=notify` expects. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import type { RunningNode } from '../../streams/startup/run-node.ts';
 import { warn } from './terminal.ts';
 
 /**
@@ -23,14 +22,4 @@ export async function notifySystemd(): Promise<void> {
         'systemd-notify available in PATH, or set Type=exec',
     );
   }
-}
-
-/**
- * Notifies systemd that `node` has started, and then returns it. The caller waits, because systemd
- * treats an exit before the notification as a failure, and would restart a node that was removed.
- */
-export async function reportStarted(node: RunningNode): Promise<RunningNode> {
-  node.closed.catch(() => {}); // The caller handles a failure once it has the node.
-  await notifySystemd();
-  return node;
 }

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, RaftmqError, type Result } from '../../client/client.ts';
+import { hasCode } from '../../client/common/error-policy.ts';
 import type { Index } from '../../raft/types.ts';
 import { parseDescription, type SnapshotMetadata } from '../../storage/snapshot/format.ts';
 import { TransportError } from '../../util/errors.ts';
@@ -30,9 +31,7 @@ export class DownloadError extends TransportError {
   constructor(failures: ReadonlyMap<string, Error>) {
     const reasons = [...failures].map(([endpoint, { message }]) => `\n  ${endpoint}: ${message}`);
     super(`cannot download a backup:${reasons.join('')}`);
-    this.isUnreachable = failures
-      .values()
-      .every((error) => error instanceof RaftmqError && error.code === 'UNREACHABLE');
+    this.isUnreachable = failures.values().every((error) => hasCode(error, 'UNREACHABLE'));
   }
 }
 
@@ -62,7 +61,12 @@ export async function downloadBackup(
       const { endpoint, synced } = await Promise.race(candidates.values());
       candidates.delete(endpoint);
       try {
-        return await downloadWithRetry(await synced, context);
+        const node = await synced;
+        return await download(node, context).catch((error: unknown) => {
+          // A node that finds its snapshot damaged takes a new one, so a second attempt can succeed.
+          if (hasCode(error, 'COMPACTED')) return download(node, context);
+          throw error;
+        });
       } catch (error) {
         // Any other error is a local failure or a bug, as opposed to a failure of this node.
         if (!(error instanceof RaftmqError || error instanceof TransportError)) throw error;
@@ -90,14 +94,6 @@ async function syncNode(client: Client, { timeoutMs }: BackupContext): Promise<C
 }
 
 const NOT_CURRENT_CODES: readonly string[] = ['NO_LEADER', 'NOT_LEADER', 'TIMEOUT'];
-
-/** A node that finds its snapshot damaged takes a new one, so a second attempt can succeed. */
-function downloadWithRetry(node: CurrentNode, context: BackupContext): Promise<SnapshotMetadata> {
-  return download(node, context).catch((error: unknown) => {
-    if (error instanceof RaftmqError && error.code === 'COMPACTED') return download(node, context);
-    throw error;
-  });
-}
 
 async function download(current: CurrentNode, context: BackupContext): Promise<SnapshotMetadata> {
   const { client, node } = current;

@@ -1,5 +1,5 @@
 import type { Config } from '../../../config/schema.ts';
-import { RaftmqError } from '../../client/client.ts';
+import { hasCode } from '../../client/common/error-policy.ts';
 import { diagnoseEndpoint } from '../../client/platform/probe.ts';
 import { isVoter } from '../../raft/membership/quorum.ts';
 import { computeDatabaseLimits } from '../../server/startup/limits.ts';
@@ -163,8 +163,7 @@ async function findEndpoint(
     return await Promise.any(attempts);
   } catch (aggregate) {
     for (const error of (aggregate as AggregateError).errors as Error[]) {
-      const isUnreachable = error instanceof RaftmqError && error.code === 'UNREACHABLE';
-      if (!isUnreachable && !(error instanceof TransportError)) throw error;
+      if (!hasCode(error, 'UNREACHABLE') && !(error instanceof TransportError)) throw error;
       problems.push(error.message);
     }
     return null;

@@ -4,6 +4,7 @@ import { NO_SECRET, SECRET_VARIABLE } from '../../auth/secret.ts';
 import { CleanupStack } from '../../util/cleanup-stack.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
+import { exitCodeOf } from '../exit-codes.ts';
 import { listenForStop } from '../processes.ts';
 import { type BenchCluster, RaftmqCluster, type RaftmqClusterOptions } from './cluster.ts';
 import { BenchError } from './errors.ts';
@@ -78,10 +79,11 @@ export class Harness {
 
   /** Prints the first lines of a benchmark: the host, what is measured, and the client mode. */
   printHeader(title: string, mode: ClientMode = this.options.library ? 'library' : 'raw'): void {
+    const { secret = NO_SECRET, settings } = this.options;
+    const hasKeyFiles = settings['access.keys'] !== undefined;
+    const access = hasKeyFiles ? 'key files' : secret === NO_SECRET ? 'open' : 'a secret';
     this.printInfo(describeHost(this.directory));
-    this.printInfo(
-      `${title}; raftmq access: ${describeAccess(this.options)}; raftmq load: ${CLIENT_MODES[mode]}`,
-    );
+    this.printInfo(`${title}; raftmq access: ${access}; raftmq load: ${CLIENT_MODES[mode]}`);
   }
 
   /** Prints `record` with `--json`, and `text` otherwise. */
@@ -134,11 +136,6 @@ export class Harness {
   }
 }
 
-function describeAccess({ secret = NO_SECRET, settings }: BenchOptions): string {
-  if (settings['access.keys'] !== undefined) return 'key files';
-  return secret === NO_SECRET ? 'open' : 'a secret';
-}
-
 /** Sets the variable from which this process and its children take their secret. */
 export function exportSecret(secret: string | undefined): void {
   if (secret === undefined) delete process.env[SECRET_VARIABLE];
@@ -146,8 +143,6 @@ export function exportSecret(secret: string | undefined): void {
 }
 
 const SHUTDOWN_TIMEOUT_MS = 10_000;
-/** The exit code that shells report for a process terminated by SIGINT. */
-const EXIT_INTERRUPTED = 130;
 
 /**
  * Runs a benchmark in a new harness. It stops the clusters and removes the work directory when the
@@ -169,7 +164,7 @@ export async function withHarness(
   const signals = listenForStop(process, SHUTDOWN_TIMEOUT_MS);
   const interrupted = signals.stopRequested.then((reason) => {
     harness.warn(`\nstopping (${reason})`);
-    return EXIT_INTERRUPTED;
+    return exitCodeOf('SIGINT');
   });
   const finished = benchmark(harness).then((isValid) => {
     if (!isValid) harness.warn('the results are not valid because failures occurred');
@@ -197,7 +192,15 @@ export async function withHarness(
  * @throws {ConfigError} if `parent` is not a writable directory on a disk.
  */
 export function createWorkDirectory(parent: string): string {
-  validateParent(parent);
+  if (!statSync(parent, { throwIfNoEntry: false })?.isDirectory()) {
+    throwConfigError(`--data ${parent}: no such directory`);
+  }
+  const fileSystem = detectFileSystem(parent);
+  if (fileSystem === 'tmpfs' || fileSystem === 'ramfs') {
+    throwConfigError(
+      `--data ${parent}: ${fileSystem} is an in-memory file system, where fsync costs nothing; choose a directory on a disk`,
+    );
+  }
   try {
     for (const name of readdirSync(parent)) {
       const pid = Number(/^\.raftmq-bench-(\d+)-/.exec(name)?.[1] ?? process.pid);
@@ -221,17 +224,5 @@ function isProcessAlive(pid: number): boolean {
   } catch (error) {
     // EPERM means that the process exists but belongs to another user.
     return (error as NodeJS.ErrnoException).code === 'EPERM';
-  }
-}
-
-function validateParent(parent: string): void {
-  if (!statSync(parent, { throwIfNoEntry: false })?.isDirectory()) {
-    throwConfigError(`--data ${parent}: no such directory`);
-  }
-  const fileSystem = detectFileSystem(parent);
-  if (fileSystem === 'tmpfs' || fileSystem === 'ramfs') {
-    throwConfigError(
-      `--data ${parent}: ${fileSystem} is an in-memory file system, where fsync costs nothing; choose a directory on a disk`,
-    );
   }
 }

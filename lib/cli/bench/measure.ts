@@ -1,5 +1,5 @@
 import type { BenchCluster } from './cluster.ts';
-import type { Harness, LoadOverrides } from './harness.ts';
+import type { Harness } from './harness.ts';
 import type { BenchOptions } from './options.ts';
 import type { DriverReport } from './run-driver.ts';
 import { median, operationsPerSecond, round3 } from './stats.ts';
@@ -55,21 +55,6 @@ const CLUSTER_WARM_UP_CONCURRENCY = 64;
 /** Each level has its own warm-up, because V8 optimizes code only after thousands of calls. */
 const MAX_LEVEL_WARM_UP_MS = 10_000;
 
-/** Sends unmeasured load to a new cluster, so that hot code is compiled and log files have grown. */
-export async function warmUp(
-  harness: Harness,
-  cluster: BenchCluster,
-  overrides: LoadOverrides,
-): Promise<void> {
-  const measureMs = Math.min(MAX_CLUSTER_WARM_UP_MS, 3000 * harness.options.seconds);
-  const timing = { warmUpMs: 0, measureMs };
-  await harness.runLoad(cluster, {
-    ...overrides,
-    concurrency: CLUSTER_WARM_UP_CONCURRENCY,
-    timing,
-  });
-}
-
 /** Measures each concurrency level with a new driver process, and prints the results. */
 export async function measureLevels(
   harness: Harness,
@@ -82,7 +67,12 @@ export async function measureLevels(
   const overrides = { library, workload: { op } };
   harness.printInfo(TABLE.header);
   if (op !== 'put') await harness.preload(cluster, overrides);
-  await warmUp(harness, cluster, overrides);
+  // A new cluster gets unmeasured load, so that hot code is compiled and log files have grown.
+  await harness.runLoad(cluster, {
+    ...overrides,
+    concurrency: CLUSTER_WARM_UP_CONCURRENCY,
+    timing: { warmUpMs: 0, measureMs: Math.min(MAX_CLUSTER_WARM_UP_MS, 3000 * options.seconds) },
+  });
   const timing = { warmUpMs: Math.min(MAX_LEVEL_WARM_UP_MS, 2 * measureMs), measureMs };
   const results: LevelResult[] = [];
   for (const concurrency of options.outstanding) {

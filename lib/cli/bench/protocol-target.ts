@@ -33,11 +33,22 @@ export async function openProtocolTarget(
   const socket = await openDealer(endpoint, workload);
   void receive(socket, onComplete);
   const value = new Raw(pack(createValue(workload)));
+  const sendBatch = async (requests: readonly BenchRequest[]): Promise<void> => {
+    const frames = requests.map(({ id, op, key }) =>
+      encodeRequest(id, op, op === 'put' ? { key, value } : { key }),
+    );
+    try {
+      await socket.send(packFrames(frames));
+    } catch {
+      // The connection is down. ZeroMQ sends messages atomically, so none of the requests was sent.
+      for (const { id } of requests) onComplete(id, 'NOT_CONNECTED');
+    }
+  };
   return {
     send: (requests) => {
       const batchSize = workload.op === 'put' ? requests.length : BATCH_MAX;
       for (let i = 0; i < requests.length; i += batchSize) {
-        void send(socket, requests.slice(i, i + batchSize), value, onComplete);
+        void sendBatch(requests.slice(i, i + batchSize));
       }
     },
     close: () => socket.close(),
@@ -68,23 +79,6 @@ export function openDealer(endpoint: string, workload: BenchWorkload): Promise<D
     });
     socket.connect(endpoint); // Connect last, because earlier events would be missed.
   });
-}
-
-async function send(
-  socket: Dealer,
-  requests: readonly BenchRequest[],
-  value: Raw,
-  onComplete: OnComplete,
-): Promise<void> {
-  const frames = requests.map(({ id, op, key }) =>
-    encodeRequest(id, op, op === 'put' ? { key, value } : { key }),
-  );
-  try {
-    await socket.send(packFrames(frames));
-  } catch {
-    // The connection is down. ZeroMQ sends messages atomically, so none of the requests was sent.
-    for (const { id } of requests) onComplete(id, 'NOT_CONNECTED');
-  }
 }
 
 async function receive(socket: Dealer, onComplete: OnComplete): Promise<void> {

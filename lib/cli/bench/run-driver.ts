@@ -56,10 +56,12 @@ const PRELOAD_MS_PER_KEY = 1;
  * @throws {BenchError} if the driver cannot reach the cluster, or exits without a report.
  */
 export async function runDriver(job: DriverJob, signal: AbortSignal): Promise<DriverReport> {
+  const { timing, workload } = job;
+  const workMs = timing ? timing.warmUpMs + timing.measureMs : workload.keys * PRELOAD_MS_PER_KEY;
   const child = fork(DRIVER_MAIN, {
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     signal,
-    timeout: hangTimeoutMs(job),
+    timeout: workMs + DRAIN_TIMEOUT_MS + STARTUP_ALLOWANCE_MS,
     killSignal: 'SIGKILL',
   });
   // The last message can arrive after 'exit', but not after 'disconnect', so wait for both.
@@ -74,9 +76,4 @@ export async function runDriver(job: DriverJob, signal: AbortSignal): Promise<Dr
   const [message] = (await Promise.race([once(child, 'message'), exited])) as [DriverMessage];
   if ('error' in message) throw new BenchError(message.error);
   return message.report;
-}
-
-function hangTimeoutMs({ timing, workload }: DriverJob): number {
-  const workMs = timing ? timing.warmUpMs + timing.measureMs : workload.keys * PRELOAD_MS_PER_KEY;
-  return workMs + DRAIN_TIMEOUT_MS + STARTUP_ALLOWANCE_MS;
 }

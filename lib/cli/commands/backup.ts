@@ -35,9 +35,17 @@ const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
  * or fails. The data comes from a running cluster, or from the node in a data directory.
  */
 export async function run(args: Args): Promise<number> {
-  const { verify, timeout: timeoutMs = TIMEOUT_MS_DEFAULT } = args.options;
-  if (verify !== undefined) return await runVerify(args, verify);
-  const out = parseOut(args);
+  const { out, verify, timeout: timeoutMs = TIMEOUT_MS_DEFAULT } = args.options;
+  if (verify !== undefined) {
+    if (args.positionals.length > 0) throwConfigError('--verify checks one file; omit DIR/N');
+    const metadata = await withProgress((progress) => verifyBackup(verify, progress));
+    printLine(formatResult(args, verify, metadata));
+    return 0;
+  }
+  if (out === undefined) throwConfigError('--out is required; specify the backup file to create');
+  if (out === '-' && process.stdout.isTTY) {
+    throwConfigError('--out -: standard output is a terminal; redirect it, or specify a file');
+  }
   const root = parseDirectory(args);
   // The listeners come first, so that no signal can end the process once the files exist.
   using _signals = beforeSignalExit(STOP_SIGNALS, () => file[Symbol.dispose]());
@@ -52,20 +60,6 @@ export async function run(args: Args): Promise<number> {
   if (!isPiped && isInWorkingTree(resolve(out))) hideFromGit(out);
   (isPiped ? warn : printLine)(formatResult(args, out, metadata));
   return 0;
-}
-
-async function runVerify(args: Args, file: string): Promise<number> {
-  if (args.positionals.length > 0) throwConfigError('--verify checks one file; omit DIR/N');
-  const metadata = await withProgress((progress) => verifyBackup(file, progress));
-  printLine(formatResult(args, file, metadata));
-  return 0;
-}
-
-function parseOut({ options: { out } }: Args): string {
-  if (out === '-' && process.stdout.isTTY) {
-    throwConfigError('--out -: standard output is a terminal; redirect it, or specify a file');
-  }
-  return out ?? throwConfigError('--out is required; specify the backup file to create');
 }
 
 async function copyToStdout(file: BackupFile): Promise<void> {

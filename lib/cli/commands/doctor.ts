@@ -24,7 +24,8 @@ export function run(args: Args): Promise<number> {
 }
 
 async function checkAll(args: Args, progress: Progress): Promise<number> {
-  const { paths, expected, json } = parseOptions(args);
+  const { json } = args.options;
+  const { paths, expected } = parseOptions(args);
   const out = new BufferedOutput();
   const paint = paintFor(process.stdout);
   let exitCode = 0;
@@ -84,6 +85,5 @@ function parseOptions(args: Args) {
       maxSupportedVersion: supportedVersion(config),
       quotaBytes: config.db.quotaBytes,
     },
-    json: args.options.json === true,
   };
 }

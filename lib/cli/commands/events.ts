@@ -1,4 +1,4 @@
-import { type Client, connect } from '../../client/client.ts';
+import { connect } from '../../client/client.ts';
 import { ClientAuth } from '../../client/platform/auth.ts';
 import { EventSource } from '../../client/platform/event-source.ts';
 import { type DecodedEvent, decodeEvent } from '../../protocol/events.ts';
@@ -38,11 +38,14 @@ export async function run(args: ParsedArgs<typeof EVENTS>): Promise<number> {
       `${isJson ? toJson({ topic, ...event }) : formatEvent(topic, event, paint)}\n`,
     );
   };
-  if (target.data !== null) {
-    await using client = connect({ ...target.options, session: false });
-    return await followEvents(client, topics, print);
-  }
-  return await subscribeToEvents(target, topics, new ClientAuth(target.connection), print);
+  const prefixes = topics.length === 0 ? [''] : topics; // The empty prefix matches every topic.
+  if (target.data === null) return await subscribeToEvents(target, prefixes, print);
+  // A client finds the nodes again when they move, and checks their cluster ID.
+  await using client = connect({ ...target.options, session: false });
+  const stream = client.events(prefixes);
+  onStopSignal(() => stream.close());
+  for await (const { topic, ...event } of stream) print({ topic, event });
+  return 0;
 }
 
 const HINT =
@@ -56,11 +59,11 @@ const EMPTY_FRAME = Buffer.alloc(0);
  * @returns the exit code, which is 1 if authentication failed and no node could be reached.
  */
 function subscribeToEvents(
-  { endpoints, advice }: Target,
+  { endpoints, connection, advice }: Target,
   topics: readonly string[],
-  auth: ClientAuth,
   onEvent: (decoded: DecodedEvent) => void,
 ): Promise<number> {
+  const auth = new ClientAuth(connection);
   const onMessage = ([topic, body]: readonly Buffer[]): void => {
     const decoded = decodeEvent(topic ?? EMPTY_FRAME, body ?? EMPTY_FRAME);
     if (typeof decoded === 'string') return warn(`received an invalid event: ${decoded}`);
@@ -70,7 +73,6 @@ function subscribeToEvents(
     let hasConnected = false;
     const connected = new Set<string>();
     const rejections = new Map<string, string>();
-    const prefixes = topics.length === 0 ? [''] : topics; // The empty prefix matches every topic.
     const sources = endpoints.map((endpoint) => {
       const onUp = (): void => {
         hasConnected = true;
@@ -85,7 +87,7 @@ function subscribeToEvents(
         if (!hasConnected && rejections.size === endpoints.length) checkConnected();
       };
       const callbacks = { onMessage, onUp, onDisconnected, onAuthRejected };
-      return new EventSource({ endpoint, topics: prefixes, auth, ...callbacks });
+      return new EventSource({ endpoint, topics, auth, ...callbacks });
     });
     const stop = (code: number): void => {
       clearTimeout(timer);
@@ -108,21 +110,6 @@ function subscribeToEvents(
     const timer = setTimeout(checkConnected, CONNECT_WARNING_MS);
     onStopSignal(() => stop(0));
   });
-}
-
-/**
- * Like `subscribeToEvents`, but through a client, which finds the nodes again when they move and
- * checks their cluster ID.
- */
-async function followEvents(
-  client: Client,
-  topics: readonly string[],
-  onEvent: (decoded: DecodedEvent) => void,
-): Promise<number> {
-  const stream = client.events(topics.length === 0 ? [''] : topics);
-  onStopSignal(() => stream.close());
-  for await (const { topic, ...event } of stream) onEvent({ topic, event });
-  return 0;
 }
 
 /**

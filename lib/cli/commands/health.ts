@@ -65,7 +65,7 @@ export async function run(args: Args): Promise<number> {
     health = await checkHealth(surveyor, check);
   }
   if (json) printLine(JSON.stringify(health));
-  else printHealth(health, check, surveyor.wasRejected ? '' : advice);
+  else printHealth(health, without, surveyor.wasRejected ? '' : advice);
   return health.healthy ? 0 : 1;
 }
 
@@ -93,11 +93,8 @@ async function checkHealth(surveyor: Surveyor, check: Check): Promise<ClusterHea
 }
 
 /** Prints the members to standard output, and the verdict to standard error. */
-function printHealth(
-  { healthy, reason, members }: ClusterHealth,
-  { without }: Check,
-  advice: string,
-): void {
+function printHealth(health: ClusterHealth, without: number | null, advice: string): void {
+  const { healthy, reason, members } = health;
   const rows = members.map((member) => {
     const { id, role, state, endpoint } = member;
     return [`node ${id}`, state, role, printable(endpoint), printable(describeDetails(member))];

@@ -155,12 +155,9 @@ const COPY_ADVICE = 'Copy the first file to the same path on every node.';
 
 function listKeys(directory: string) {
   const { cluster, rotationPairs, clients } = readKeyring(directory, listClusterKeys(findSecret()));
+  const clusterKeys = [cluster, ...rotationPairs].map(({ publicKey }) => publicKey);
   return [
-    ...[cluster, ...rotationPairs].map((it) => ({
-      name: CLUSTER_KEY_NAME,
-      role: 'node',
-      key: it.publicKey,
-    })),
+    ...clusterKeys.map((key) => ({ name: CLUSTER_KEY_NAME, role: 'node', key })),
     ...[...clients].map(([key, { name, role }]) => ({ name, role, key })),
   ];
 }

@@ -1,5 +1,6 @@
-import { type Client, connect, type Lock, RaftmqError } from '../../client/client.ts';
+import { type Client, connect, type Lock } from '../../client/client.ts';
 import { abortable } from '../../client/common/abort.ts';
+import { hasCode } from '../../client/common/error-policy.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { resolveTarget, throwWithAdvice } from '../connection-options.ts';
 import { exitCodeOf, reportStartFailure } from '../exit-codes.ts';
@@ -13,13 +14,6 @@ import type { ParsedArgs } from '../syntax/types.ts';
 import { warn } from '../terminal.ts';
 
 type Args = ParsedArgs<typeof LOCK>;
-
-type LockOptions = Args['options'];
-type CommandSpec = {
-  readonly name: string;
-  readonly program: string;
-  readonly argv: readonly string[];
-};
 
 const EXIT_LOCK_LOST = 1;
 /** `EX_TEMPFAIL` in sysexits.h. */
@@ -39,16 +33,20 @@ const FLUSH_MS = 250;
  * @returns The exit code of the command, or one of those listed in docs/locks.md.
  */
 export async function run(args: Args): Promise<number> {
-  const { options } = args;
-  const spec = parseCommand(args);
+  const [name = '', program = ''] = args.positionals;
+  // A word is empty after an unset shell variable.
+  if (name === '' || program === '') {
+    const missing = name === '' ? 'lock name' : 'command';
+    throwConfigError(`the ${missing} is empty; usage: raftmq lock NAME -- COMMAND [ARG...]`);
+  }
   const target = resolveTarget(args);
   const client = connect(target.options);
   const relay = new SignalRelay();
   let exitCode: number;
   try {
-    const lock = await acquire(client, spec.name, options, relay.interrupted);
+    const lock = await acquire(client, name, args.options, relay.interrupted);
     relay.interrupted.throwIfAborted();
-    exitCode = lock === null ? EXIT_NOT_ACQUIRED : await runLocked(spec, lock, options, relay);
+    exitCode = lock === null ? EXIT_NOT_ACQUIRED : await runLocked(args, lock, relay);
   } catch (reason) {
     if (!relay.interrupted.aborted) throwWithAdvice(target, reason);
     exitCode = exitCodeOf(relay.interrupted.reason);
@@ -61,19 +59,11 @@ export async function run(args: Args): Promise<number> {
   return exitCode;
 }
 
-/** @throws {ConfigError} if the name or the command is empty, as after an unset shell variable. */
-function parseCommand({ positionals }: Args): CommandSpec {
-  const [name = '', program = '', ...argv] = positionals;
-  if (name !== '' && program !== '') return { name, program, argv };
-  const missing = name === '' ? 'lock name' : 'command';
-  return throwConfigError(`the ${missing} is empty; usage: raftmq lock NAME -- COMMAND [ARG...]`);
-}
-
 /** Returns the lock, or null after reporting why it was not acquired. */
 async function acquire(
   client: Client,
   name: string,
-  { try: isTry, timeout: timeoutMs, ttl: ttlMs }: LockOptions,
+  { try: isTry, timeout: timeoutMs, ttl: ttlMs }: Args['options'],
   signal: AbortSignal,
 ): Promise<Lock | null> {
   const subject = `the lock ${JSON.stringify(name)}`;
@@ -88,19 +78,18 @@ async function acquire(
     if (lock === null) warn(`raftmq: ${subject} is held by another process`);
     return lock;
   } catch (reason) {
-    const isTimeout = reason instanceof RaftmqError && reason.code === 'TIMEOUT';
-    if (!isTimeout || timeoutMs === undefined) throw reason;
+    if (!hasCode(reason, 'TIMEOUT') || timeoutMs === undefined) throw reason;
     warn(`raftmq: ${subject} was not acquired within ${timeoutMs} ms`);
     return null;
   }
 }
 
 async function runLocked(
-  { name, program, argv }: CommandSpec,
+  { positionals: [name, program = '', ...argv], options }: Args,
   lock: Lock,
-  { 'kill-after': killAfterMs, grace: graceMs = GRACE_MS_DEFAULT }: LockOptions,
   relay: SignalRelay,
 ): Promise<number> {
+  const { 'kill-after': killAfterMs, grace: graceMs = GRACE_MS_DEFAULT } = options;
   lock.signal.throwIfAborted();
   const variables = { RAFTMQ_LOCK_KEY: lock.key, RAFTMQ_FENCE: String(lock.fence) };
   await using watchdog = new Watchdog();

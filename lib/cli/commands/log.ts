@@ -104,13 +104,11 @@ function parseOptions({ options, positionals: [path = ''] }: Args) {
   const listing = wantsEntries ? 'entries' : options.batches ? 'batches' : 'none';
   // Term 0 selects all terms.
   const { from = 1, to = Infinity, term = 0, limit = Infinity, json = false } = options;
-  return { paths: findLogs(path), listing, from, to, term, limit, json };
-}
-
-/** Returns `path` if it is a log directory, or else the log directories of the nodes under it. */
-function findLogs(path: string): readonly string[] {
   const isLog = listDirectory(path).some((name) => segmentId(name) !== null);
-  return isLog ? [path] : resolveNodeDirectories(path).map((root) => nodePaths(root).walPath);
+  const paths = isLog
+    ? [path]
+    : resolveNodeDirectories(path).map((root) => nodePaths(root).walPath);
+  return { paths, listing, from, to, term, limit, json };
 }
 
 function summarizeLog(path: string, log: ReadableLog) {
@@ -142,7 +140,10 @@ function summarizeLog(path: string, log: ReadableLog) {
     vote: scan?.hard.vote ?? null,
     /** True if the last batch is a seal, which proves that all earlier batches were synced. */
     marked: scan?.hasSeal ?? false,
-    snapshots: log.snapshotFiles.map(summarizeSnapshot),
+    snapshots: log.snapshotFiles.map(({ metadata: { snapshot, isReceived: received } }) => {
+      const { index, term, rev, bytes } = snapshot;
+      return { index, term, rev, bytes, received, members: describeMembership(snapshot) };
+    }),
     torn,
     fault: fault?.message ?? null,
   };
@@ -150,14 +151,7 @@ function summarizeLog(path: string, log: ReadableLog) {
 
 type LogSummary = ReturnType<typeof summarizeLog>;
 
-function summarizeSnapshot({
-  metadata: { snapshot, isReceived },
-}: ReadableLog['snapshotFiles'][number]) {
-  const { index, term, rev, bytes } = snapshot;
-  return { index, term, rev, bytes, received: isReceived, members: describeMembership(snapshot) };
-}
-
-function formatSnapshot(summary: ReturnType<typeof summarizeSnapshot>): string {
+function formatSnapshot(summary: LogSummary['snapshots'][number]): string {
   const { index, term, rev, bytes, received, members } = summary;
   const origin = received ? 'received' : 'taken locally';
   return `  snapshot  entry ${index} of term ${term}, rev ${rev}, ${bytes} bytes, ${origin}; ${members}`;

@@ -22,7 +22,7 @@ import { resolveConfig } from '../settings.ts';
 import { handleSignals } from '../signals.ts';
 import type { NODE } from '../syntax/nodes.ts';
 import type { ParsedArgs } from '../syntax/types.ts';
-import { notifySystemd, reportStarted } from '../systemd.ts';
+import { notifySystemd } from '../systemd.ts';
 
 type Args = ParsedArgs<typeof NODE>;
 
@@ -67,7 +67,10 @@ export async function run(args: Args): Promise<number> {
     );
     if (node === null) return null;
     onStarted(node, () => internalsOf(node).context);
-    return await reportStarted(node);
+    node.closed.catch(() => {}); // `serve` handles a failure once it has the node.
+    // systemd treats an exit before the notification as a failure, and would restart a removed node.
+    await notifySystemd();
+    return node;
   };
   return await serve(start, logger, signals, onError);
 }
@@ -119,8 +122,6 @@ function parseEndpointOptions({ options }: Args): EndpointOptions {
  */
 const STARTUP_GRACE_MS = 2000;
 
-type ServedNode = Pick<RunningNode, 'closed' | 'stop'>;
-
 /**
  * Starts a node and runs it until it stops, fails or is forced to exit.
  *
@@ -130,7 +131,7 @@ type ServedNode = Pick<RunningNode, 'closed' | 'stop'>;
  * may still be running.
  */
 export async function serve(
-  start: () => Promise<ServedNode | null>,
+  start: () => Promise<Pick<RunningNode, 'closed' | 'stop'> | null>,
   logger: Logger,
   signals: StopSignals,
   onError: (error: unknown) => void,
@@ -139,26 +140,21 @@ export async function serve(
     logger.warn('ended', { reason });
     return 1;
   });
-  const normalExit = runUntilStopped(start, logger, signals).catch((error: unknown) => {
+  const runUntilStopped = async (): Promise<number> => {
+    // Log the stop request immediately, even if recovery is still reading the disk.
+    const stopping = signals.stopRequested.then((reason) => logger.info('stopping', { reason }));
+    const graceExpired = stopping.then(() => setTimeout(STARTUP_GRACE_MS, null));
+    const node = await Promise.race([start(), graceExpired]);
+    if (node !== null) {
+      await Promise.race([stopping, node.closed]);
+      await node.stop();
+    }
+    logger.info('stopped');
+    return 0;
+  };
+  const normalExit = runUntilStopped().catch((error: unknown) => {
     onError(error);
     return error instanceof ConfigError ? 2 : 1;
   });
   return await Promise.race([normalExit, forcedExit]);
-}
-
-async function runUntilStopped(
-  start: () => Promise<ServedNode | null>,
-  logger: Logger,
-  signals: StopSignals,
-) {
-  // Log the stop request immediately, even if recovery is still reading the disk.
-  const stopping = signals.stopRequested.then((reason) => logger.info('stopping', { reason }));
-  const graceExpired = stopping.then(() => setTimeout(STARTUP_GRACE_MS, null));
-  const node = await Promise.race([start(), graceExpired]);
-  if (node !== null) {
-    await Promise.race([stopping, node.closed]);
-    await node.stop();
-  }
-  logger.info('stopped');
-  return 0;
 }

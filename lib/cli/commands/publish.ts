@@ -1,10 +1,13 @@
-import { type Client, connect } from '../../client/client.ts';
+import { type Client, connect, type PublishOptions } from '../../client/client.ts';
 import { QUICK_CLOSE } from '../../client/common/internal-options.ts';
+import { JOB_OPTIONS } from '../../protocol/client/queue-fields.ts';
+import { throwConfigError } from '../../util/config-errors.ts';
+import { findCronProblem } from '../../util/cron.ts';
 import { resolveTarget, type Target } from '../connection-options.ts';
 import { forwardLines, type LineFormat } from '../input/forward-lines.ts';
 import { checkBytesOption, readValueArgument } from '../input/value-argument.ts';
 import { reportRequestFailure } from '../queues/failure.ts';
-import { parseJobOptions } from '../queues/job-options.ts';
+import { readFlags, type Values } from '../queues/field-flags.ts';
 import { LinePublisher, type PublishSpec } from '../queues/line-publisher.ts';
 import { parseName } from '../queues/queue-name.ts';
 import { checkKeepsResults, printResult } from '../queues/result.ts';
@@ -72,4 +75,22 @@ async function publishLines(
     publisher.skipped.flush();
     process.stdout.off('error', onOutputError);
   }
+}
+
+/**
+ * Converts the flags of `raftmq publish` to the options of the library.
+ *
+ * @throws {ConfigError} if a flag requires a value, or the schedule is invalid.
+ */
+function parseJobOptions(flags: Values, hasValue: boolean): PublishOptions {
+  const options = readFlags(JOB_OPTIONS, flags) as PublishOptions;
+  const single = ['key', 'unique', 'result'].find((flag) => flag in flags);
+  if (single && !hasValue)
+    throwConfigError(`--${single} requires VALUE, because it concerns one job`);
+  if (options.replace && options.group !== undefined && !options.repeat)
+    throwConfigError("option '--replace' cannot be used with '--group', unless the job repeats");
+  const { cron, timeZone } = options.repeat ?? {};
+  const problem = cron === undefined ? null : findCronProblem(cron, timeZone);
+  if (problem !== null) throwConfigError(problem);
+  return options;
 }

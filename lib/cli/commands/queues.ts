@@ -1,9 +1,11 @@
 import { type Client, connect, type Queue } from '../../client/client.ts';
+import { QUEUE_SETTINGS } from '../../protocol/client/queue-fields.ts';
 import { toJson } from '../../protocol/msgpack/to-text.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { plural } from '../../util/plural.ts';
 import { resolveTarget } from '../connection-options.ts';
 import { reportRequestFailure } from '../queues/failure.ts';
+import { readFlags, type Values } from '../queues/field-flags.ts';
 import {
   formatCounts,
   formatDeadLetter,
@@ -15,7 +17,6 @@ import {
 import { describeGroup, formatGroups, listGroups } from '../queues/groups.ts';
 import { parseName, queueExists } from '../queues/queue-name.ts';
 import { printResult } from '../queues/result.ts';
-import { parseSettings, type SettingChanges } from '../queues/settings.ts';
 import { formatInvocation } from '../settings.ts';
 import { QUEUE_ACTIONS, type QUEUES, SETTING_FLAGS } from '../syntax/queues.ts';
 import type { ParsedArgs } from '../syntax/types.ts';
@@ -38,18 +39,23 @@ export async function run(args: Args): Promise<number> {
   const [word] = args.positionals;
   const settings = parseSettings(options, word);
   if (action && word === undefined) throwConfigError(`--${action} requires QUEUE`);
-  checkGroupFlags(options);
+  if (options.for !== undefined && options.group === undefined)
+    throwConfigError('--for requires --group, because only a group can be paused for a time');
+  if (options.group !== undefined && options.state === 'completed')
+    throwConfigError('completed jobs cannot be selected by group; omit --group or --state');
   const name = word === undefined ? null : parseName('queue', word);
   const [shown, removedKey] = [options.get ?? options['get-key'], options['remove-key']];
   const target = resolveTarget(args);
   await using client = connect({
     ...target.options,
-    timeoutMs: args.options.timeout,
+    timeoutMs: options.timeout,
     awaitStart: false,
   });
   try {
-    if (name === null) await listQueues(client, isJson);
-    else if (!isSetting && !(await queueExists(client, name))) {
+    if (name === null) {
+      const queues = await client.queues();
+      await printEach(isJson ? queues.map(toJson) : formatCounts(queues), String);
+    } else if (!isSetting && !(await queueExists(client, name))) {
       const remedy = `to list the queues, run: ${formatInvocation('queues')}`;
       warn(`raftmq: there is no queue ${toJson(name)}; ${remedy}`);
       return 1;
@@ -72,18 +78,6 @@ export async function run(args: Args): Promise<number> {
   } catch (reason) {
     return reportRequestFailure(reason, isJson, target);
   }
-}
-
-function checkGroupFlags({ group, state, for: forMs }: Options): void {
-  if (forMs !== undefined && group === undefined)
-    throwConfigError('--for requires --group, because only a group can be paused for a time');
-  if (group !== undefined && state === 'completed')
-    throwConfigError('completed jobs cannot be selected by group; omit --group or --state');
-}
-
-async function listQueues(client: Client, isJson: boolean): Promise<void> {
-  const queues = await client.queues();
-  await printEach(isJson ? queues.map(toJson) : formatCounts(queues), String);
 }
 
 async function showQueue(queue: Queue, isJson: boolean): Promise<void> {
@@ -190,7 +184,10 @@ async function change(
   if (options.purge) {
     const [{ state }, keepRepeating] = [options, !options['no-keep-repeating']];
     const result = await queue.purge({ ...scope, ...(state && { state }), keepRepeating });
-    return [result, describePurge(result.purged, result.repeating ?? 0)];
+    const done = `purged ${plural(result.purged, 'job')}`;
+    if (!result.repeating) return [result, done];
+    const ended = plural(result.repeating, 'repeating job');
+    return [result, `${done}, including ${ended} that will not run again`];
   }
   if (options.pause || options.resume) {
     const time = options.for === undefined ? {} : { forMs: options.for };
@@ -202,12 +199,6 @@ async function change(
   return [settings, formatSettings(settings)];
 }
 
-function describePurge(purged: number, repeating: number): string {
-  const done = `purged ${plural(purged, 'job')}`;
-  if (repeating === 0) return done;
-  return `${done}, including ${plural(repeating, 'repeating job')} that will not run again`;
-}
-
 function describeRetry(retried: number, superseded: number): string {
   const done = `retried ${plural(retried, 'dead letter')}`;
   if (superseded === 0) return done;
@@ -217,4 +208,26 @@ function describeRetry(retried: number, superseded: number): string {
     'a repeating job accepts a limited number of retries at once, so repeat this command when it has run them';
   const remedy = 'to remove the remaining dead letters, use --purge --state dead';
   return `${done}\nskipped ${plural(superseded, 'superseded dead letter')}: ${why}\n${later}\n${remedy}`;
+}
+
+type SettingChanges = Parameters<Queue['configure']>[0];
+
+/** The settings other than `redeliver`, which a second flag turns off. */
+const { redeliver: _, ...SETTINGS } = QUEUE_SETTINGS;
+
+/** @throws {ConfigError} if the flags do not fit together, or do not fit the queue. */
+function parseSettings(flags: Values, queue: string | undefined): SettingChanges {
+  const { redeliver, 'no-redeliver': isOff } = flags;
+  // The period has no default, because changing only the count of an hourly limit would then multiply it.
+  for (const scope of ['', '-per-group']) {
+    const [count, period] = [`rate-limit${scope}`, `rate-period${scope}`];
+    const [hasCount, hasPeriod] = [typeof flags[count] === 'number', flags[period] !== undefined];
+    if (hasCount && !hasPeriod)
+      throwConfigError(`--${count} N requires --${period} MS, such as 1000 for N jobs per second`);
+    if (!hasCount && hasPeriod) throwConfigError(`--${period} requires --${count} N`);
+  }
+  const target = flags['dead-letter-queue'];
+  if (typeof target === 'string' && target !== 'none' && parseName('queue', target) === queue)
+    throwConfigError('--dead-letter-queue names the queue itself; name another queue');
+  return { ...readFlags(SETTINGS, flags), redeliver: isOff ? false : redeliver } as SettingChanges;
 }

@@ -1,9 +1,5 @@
 import { existsSync } from 'node:fs';
-import {
-  RecordingError,
-  type RecordingSegment,
-  readRecording,
-} from '../../diagnostics/recorder/read-recording.ts';
+import { RecordingError, readRecording } from '../../diagnostics/recorder/read-recording.ts';
 import { type ReplayedTurn, replay } from '../../diagnostics/recorder/replay.ts';
 import type { Progress } from '../../tools/progress.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
@@ -41,8 +37,10 @@ type QueryContext = {
  *
  * @returns 1 if the recording cannot be read, the replay diverges, or no turn matches.
  */
-export async function run(args: Args): Promise<number> {
-  const { path, query, json } = parseOptions(args);
+export async function run({ positionals: [path = ''], options }: Args): Promise<number> {
+  const query = parseQuery(options);
+  if (!existsSync(path)) throwConfigError(`${path}: no such file or directory`);
+  const json = options.json === true;
   const out = new BufferedOutput();
   try {
     return await withProgress((progress) => query({ path, json, out, progress }));
@@ -58,7 +56,11 @@ async function printSummary({ path, json, out, progress }: QueryContext): Promis
   const paint = paintFor(process.stdout);
   const summary = new RecordingSummary();
   progress.start('replaying', 0, 'turns');
-  for (const replayed of replay(addSegmentsTo(summary, readRecording(path, report)))) {
+  const segments = Iterator.from(readRecording(path, report)).map((segment) => {
+    summary.addSegment(segment);
+    return segment;
+  });
+  for (const replayed of replay(segments)) {
     summary.addTurn(replayed);
     progress.advance(1);
   }
@@ -66,16 +68,6 @@ async function printSummary({ path, json, out, progress }: QueryContext): Promis
   for (const run of summary.runs)
     await out.line(json ? JSON.stringify(run) : formatRun(run, paint));
   return 0;
-}
-
-function* addSegmentsTo(
-  summary: RecordingSummary,
-  segments: Iterable<RecordingSegment>,
-): Generator<RecordingSegment> {
-  for (const segment of segments) {
-    summary.addSegment(segment);
-    yield segment;
-  }
 }
 
 async function printTurn(context: QueryContext, turn: number): Promise<number> {
@@ -146,12 +138,6 @@ function report(problem: string): void {
 function fail(problem: string): number {
   report(problem);
   return 1;
-}
-
-function parseOptions({ positionals: [path = ''], options }: Args) {
-  const query = parseQuery(options);
-  if (!existsSync(path)) throwConfigError(`${path}: no such file or directory`);
-  return { path, query, json: options.json === true };
 }
 
 function parseQuery({ at, turn, from, to, find }: Args['options']): Query {

@@ -54,7 +54,7 @@ export async function runRequest(command: LineCommand | string, cliArgs: Args): 
     if (isJson) print(toJson({ id: 1, ...reply }));
     else if (typeof command !== 'string' && 'more' in reply) printItems(request, reply);
     else printReply(request, reply, bytes === true);
-    return isSuccess(reply) ? 0 : 1;
+    return reply['found'] === false || reply['swapped'] === false ? 1 : 0;
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
     if (isJson) print(toJson({ id: 1, ...reason.reply }));
@@ -93,7 +93,10 @@ async function readRequest(
   const isTyped = options.typed === true;
   if (typeof command === 'string') return parseRaw(command, isTyped);
   if (isTyped || !takesValue(command)) {
-    const request = await parseArguments(command, positionals, isTyped);
+    const isValue = (i: number): boolean =>
+      ['value', 'expect'].includes(command.parameters[i]?.type ?? '');
+    const words = isTyped ? await loadTypedArguments(positionals, isValue) : positionals;
+    const request = parseWords(command, words, isTyped);
     return options.stale ? { ...request, args: { ...request.args, read: 'stale' } } : request;
   }
   const word = positionals.at(-1) as string;
@@ -101,20 +104,6 @@ async function readRequest(
   const request = parseWords(command, options.text ? positionals.with(-1, '-') : positionals);
   const value = requireUntyped(await readValueArgument(word, options));
   return { ...request, args: { ...request.args, value } };
-}
-
-async function parseArguments(
-  command: LineCommand,
-  words: readonly string[],
-  isTyped: boolean,
-): Promise<CliRequest> {
-  const isValue = (i: number): boolean =>
-    ['value', 'expect'].includes(command.parameters[i]?.type ?? '');
-  return parseWords(command, isTyped ? await loadTypedArguments(words, isValue) : words, isTyped);
-}
-
-function isSuccess({ found, swapped }: Result): boolean {
-  return found !== false && swapped !== false;
 }
 
 function printReply(request: CliRequest, reply: Result, isBytes: boolean): void {

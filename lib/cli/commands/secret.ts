@@ -1,6 +1,5 @@
 import { listClusterKeys, readClientCredentials } from '../../auth/keyring.ts';
 import {
-  type DERIVED_ROLES,
   deriveRoleKey,
   findSecret,
   formatSecret,
@@ -15,8 +14,13 @@ import { printLine } from '../terminal.ts';
 
 /** `raftmq secret`: prints a value for `RAFTMQ_SECRET`. It contacts no node and writes no file. */
 export async function run({ options: { role, keys } }: ParsedArgs<typeof SECRET>): Promise<number> {
-  if (role !== undefined) printLine(formatRole(role));
-  else printLine(keys === undefined ? generateSecret() : formatKeyFile(keys));
+  if (role !== undefined) {
+    const pairs = listClusterKeys(findSecret()) ?? [];
+    throwConfigErrorIf(
+      !pairs.some(Boolean) && `--role needs the cluster's secret: set ${SECRET_VARIABLE} to it`,
+    );
+    printLine(formatSecret(pairs.map((pair) => pair && deriveRoleKey(pair, role))));
+  } else printLine(keys === undefined ? generateSecret() : formatKeyFile(keys));
   return 0;
 }
 
@@ -26,12 +30,4 @@ function formatKeyFile(path: string): string {
   const pairs = isClusterKey(key) ? [] : (listClusterKeys(findSecret()) ?? []);
   if (!pairs.some(Boolean)) return formatSecret([key]);
   return formatSecret(pairs.map((it) => it && { pair: key.pair, serverKey: it.publicKey }));
-}
-
-function formatRole(role: (typeof DERIVED_ROLES)[number]): string {
-  const pairs = listClusterKeys(findSecret()) ?? [];
-  throwConfigErrorIf(
-    !pairs.some(Boolean) && `--role needs the cluster's secret: set ${SECRET_VARIABLE} to it`,
-  );
-  return formatSecret(pairs.map((pair) => pair && deriveRoleKey(pair, role)));
 }

@@ -53,10 +53,7 @@ export async function run(args: ParsedArgs<typeof SUBSCRIBE>): Promise<number> {
 
 /** Formats a string as plain text if it would be parsed as the same string. */
 function formatMessage(value: unknown): string {
-  return typeof value === 'string' && isPlainText(value) ? value : toText(value);
-}
-
-function isPlainText(text: string): boolean {
-  if (text.trim() === '' || printable(text) !== text) return false;
-  return tryParse([], () => parseValue(text)) === text;
+  const isPrintable =
+    typeof value === 'string' && value.trim() !== '' && printable(value) === value;
+  return isPrintable && tryParse([], () => parseValue(value)) === value ? value : toText(value);
 }

@@ -29,7 +29,10 @@ export async function run({
   if (name === undefined) list(file, json);
   else if (action === 'remove') await remove(file, name);
   else await (action === 'add' ? add : update)(file, name, allow);
-  warnOfCaveats(allow);
+  for (const grant of allow) {
+    const [, caveat] = CAVEATS.find(([pattern]) => pattern.test(grant)) ?? [];
+    if (caveat) warn(`raftmq: the grant ${toJson(grant)} ${caveat}`);
+  }
   return 0;
 }
 
@@ -55,13 +58,6 @@ async function update(file: string, name: string, allow: readonly string[]): Pro
     return tokens.map((token) => (token['name'] === name ? { ...token, allow } : token));
   });
   printLine(`${name} now has only these grants: ${allow.map(formatKey).join(' ')}`);
-}
-
-function warnOfCaveats(grants: readonly string[]): void {
-  for (const grant of grants) {
-    const [, caveat] = CAVEATS.find(([pattern]) => pattern.test(grant)) ?? [];
-    if (caveat) warn(`raftmq: the grant ${toJson(grant)} ${caveat}`);
-  }
 }
 
 /** Valid grants that may not mean what the user intended. */

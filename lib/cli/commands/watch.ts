@@ -7,8 +7,6 @@ import type { WATCH } from '../syntax/requests.ts';
 import type { ParsedArgs } from '../syntax/types.ts';
 import { BufferedOutput, paintFor, warn } from '../terminal.ts';
 
-type Args = ParsedArgs<typeof WATCH>;
-
 /**
  * `raftmq watch`: prints every change to the keys with a prefix, exactly once and in order, until
  * Ctrl-C.
@@ -21,7 +19,7 @@ type Args = ParsedArgs<typeof WATCH>;
  *
  * @returns 0 after a stop signal, or 1 if the watch failed, for example because of compaction.
  */
-export async function run(args: Args): Promise<number> {
+export async function run(args: ParsedArgs<typeof WATCH>): Promise<number> {
   const { since, reread, typed: rawValues, json: isJson } = args.options;
   const [prefix = ''] = args.positionals;
   const target = resolveTarget(args);
@@ -43,7 +41,8 @@ export async function run(args: Args): Promise<number> {
   } catch (reason) {
     if (!(reason instanceof RaftmqError)) throw reason;
     await output.flush();
-    warn(describeWatchError(reason));
+    const remedy = `use --since ${reason.reply.oldest} for the oldest retained changes, or --reread to start from the current keys`;
+    warn(reason.code === 'COMPACTED' ? `${reason.message}; ${remedy}` : reason.message);
     return 1;
   } finally {
     await client.close();
@@ -51,9 +50,4 @@ export async function run(args: Args): Promise<number> {
   await output.flush();
   if (watch.rev !== null) warn(`to resume from here, use --since ${watch.rev}`);
   return 0;
-}
-
-function describeWatchError({ code, message, reply }: RaftmqError): string {
-  if (code !== 'COMPACTED') return message;
-  return `${message}; use --since ${reply.oldest} for the oldest retained changes, or --reread to start from the current keys`;
 }

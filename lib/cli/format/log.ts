@@ -82,8 +82,7 @@ const HIGHLIGHTED_EVENTS: ReadonlySet<string> = new Set([
 export function formatLogRecord(record: LogRecord, paint: Paint, withNode: boolean): string {
   const { level, event, node } = record;
   const { stack, ...fields } = record.fields;
-  const { text: message, rest } = formatLogMessage(event, fields);
-  const text = message;
+  const { text, rest } = formatLogMessage(event, fields);
   const style = LEVEL_STYLES[level] ?? 'dim';
   const parts = [
     paint('dim', timeOfDay(record.time)),

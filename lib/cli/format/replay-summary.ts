@@ -79,7 +79,7 @@ export class RecordingSummary {
       this.runs.push(createRunSummary(segment, this.#lastTurnNumber + 1));
       this.#lastRole = '';
     }
-    const run = this.#currentRun;
+    const run = this.runs.at(-1) as RunSummary;
     run.segments += 1;
     run.bytes += bytes;
     run.end = describeEnd(end);
@@ -89,15 +89,11 @@ export class RecordingSummary {
     }
   }
 
-  get #currentRun(): RunSummary {
-    return this.runs.at(-1) as RunSummary;
-  }
-
   addTurn({ segment, turn, number, state, result, isVerified }: ReplayedTurn): void {
     const at = toWallTime(segment, turn.now);
     this.#startTime ??= at;
     const ms = Math.round(at - this.#startTime);
-    const run = this.#currentRun;
+    const run = this.runs.at(-1) as RunSummary;
     run.turns += 1;
     this.#lastTurnNumber = number;
     for (const input of turn.inputs) {

@@ -1,9 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Status } from '../../client/common/operations.ts';
 import { tryStatus } from '../connection-options.ts';
-import { readCondition } from './condition.ts';
 import { listReached } from './report.ts';
-import { compareKnowledge, isReached, type Survey, type Surveyor } from './survey.ts';
+import {
+  compareKnowledge,
+  isReached,
+  readCondition,
+  type Survey,
+  type Surveyor,
+} from './survey.ts';
 
 const POLL_MS = 50;
 /** The checks that fail while a member is catching up. */

@@ -13,7 +13,7 @@ export type ProbeMethod = 'write' | 'read' | 'status';
 export type ProbeResult = { readonly method: ProbeMethod; readonly error: string | null };
 
 /** The errors with which a custom state machine rejects the key-value operations. */
-const UNSUPPORTED: ReadonlySet<string> = new Set(['UNKNOWN_OP', 'BAD_REQUEST']);
+const UNSUPPORTED: readonly string[] = ['UNKNOWN_OP', 'BAD_REQUEST'];
 const PROBE_KEY = 'raftmq-health';
 const POLL_MS = 100;
 /** Without a request to confirm it, a leader must last this long, as it may have lost its quorum. */
@@ -31,22 +31,22 @@ export async function probeCommit(
 ): Promise<ProbeResult> {
   const deadline = performance.now() + timeoutMs;
   const remaining = () => ({ timeoutMs: Math.max(1, Math.ceil(deadline - performance.now())) });
-  const send = (op: string, args: Arguments) => {
+  /** Resolves to the reply, or to null if the request fails with one of the `skipped` codes. */
+  const send = (op: string, args: Arguments, skipped: readonly string[]) => {
     const options: SubmitOptions = { ...remaining(), [ANY_VERSION]: true };
-    return client.request(op, args, options);
+    return client.request(op, args, options).catch((reason: unknown) => {
+      if (reason instanceof RaftmqError && skipped.includes(reason.code)) return null;
+      throw reason;
+    });
   };
   let method: ProbeMethod = 'read';
   try {
     // The read comes first, so that no write is sent to a machine that gives it another meaning.
-    const read = await unless(UNSUPPORTED, send('get', { key: PROBE_KEY }));
+    const read = await send('get', { key: PROBE_KEY }, UNSUPPORTED);
     if (typeof read?.['found'] === 'boolean') {
       method = 'write';
-      const skipped = new Set([
-        ...UNSUPPORTED,
-        'UNAUTHORIZED',
-        ...(needsSpace ? [] : ['NO_SPACE']),
-      ]);
-      if (await unless(skipped, send('txn', {}))) return { method, error: null };
+      const skipped = [...UNSUPPORTED, 'UNAUTHORIZED', ...(needsSpace ? [] : ['NO_SPACE'])];
+      if (await send('txn', {}, skipped)) return { method, error: null };
     }
     method = read === null ? 'status' : 'read';
     const notBefore = performance.now() + (read === null ? LEADER_LASTS_MS : 0);
@@ -66,15 +66,5 @@ export async function probeCommit(
       method,
       error: `the test ${method === 'write' ? 'write' : 'read'} failed: ${reason.reply.message}`,
     };
-  }
-}
-
-/** Returns the reply, or null if the request fails with one of `codes`. */
-async function unless<T>(codes: ReadonlySet<string>, request: Promise<T>): Promise<T | null> {
-  try {
-    return await request;
-  } catch (reason) {
-    if (reason instanceof RaftmqError && codes.has(reason.code)) return null;
-    throw reason;
   }
 }

@@ -6,8 +6,14 @@ import { describeLimit } from '../../server/health/condition.ts';
 import { findRiskOfStopping, type Voter } from '../../server/health/spares.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { majority } from '../../util/majority.ts';
-import { readCondition } from './condition.ts';
-import { isOtherCluster, isReached, type Reached, type Survey, type Unreached } from './survey.ts';
+import {
+  isOtherCluster,
+  isReached,
+  type Reached,
+  readCondition,
+  type Survey,
+  type Unreached,
+} from './survey.ts';
 
 /** One member in the output of `raftmq health --json`. */
 export type MemberHealth = {
@@ -102,11 +108,8 @@ export function findClusterProblem(survey: Survey): string | null {
     return `no node replies: ${[...new Set(errors)].join('; ')}`;
   }
   if (survey.members.length === 0) return 'the contacted nodes have not joined a cluster yet';
-  const members = listReached(survey);
-  const split = findSplit([...seeds, ...members].filter(({ status }) => status.leader !== null));
-  if (split !== null) return split;
-  const hasLeader = [...seeds, ...members].some(({ status }) => status.leader !== null);
-  return hasLeader ? null : 'there is no leader';
+  const led = [...seeds, ...listReached(survey)].filter(({ status }) => status.leader !== null);
+  return led.length === 0 ? 'there is no leader' : findSplit(led);
 }
 
 /** Returns a problem if growing writes are rejected. */

@@ -1,5 +1,6 @@
 import { type Client, RaftmqError } from '../../client/client.ts';
 import type { Member, Status } from '../../client/common/operations.ts';
+import { listProblems, type Problem } from '../../protocol/health.ts';
 import { connectToEndpoint, type Target } from '../connection-options.ts';
 
 /** A node that has replied. */
@@ -58,11 +59,10 @@ export class Surveyor {
     if (reference === undefined) return { seeds, members: [] };
     const members = reference.members.toSorted((a, b) => a.id - b.id);
     const results = members.map(async (member) => {
-      const seed = reached.find(({ status }) => isMember(status, member, reference.status));
-      const found = seed ?? (await contact(member.client));
-      if (!isReached(found) || isMember(found.status, member, reference.status)) {
-        return { member, contact: found };
-      }
+      const isMember = ({ status }: Reached): boolean =>
+        status.node === member.id && !isOtherCluster(status, reference.status);
+      const found = reached.find(isMember) ?? (await contact(member.client));
+      if (!isReached(found) || isMember(found)) return { member, contact: found };
       const error = `a different node replies at ${member.client}`;
       return { member, contact: { endpoint: member.client, error } };
     });
@@ -97,10 +97,6 @@ export function compareKnowledge({ status: a }: Reached, { status: b }: Reached)
   return byLeader || b.term - a.term || rank(b) - rank(a) || b.last - a.last;
 }
 
-function isMember(status: Status, { id }: Member, reference: Status): boolean {
-  return status.node === id && !isOtherCluster(status, reference);
-}
-
 /** Returns true if two nodes are certainly not in the same cluster. */
 export function isOtherCluster(a: Status, b: Status): boolean {
   if (a.cluster !== b.cluster) return true;
@@ -111,4 +107,17 @@ export function isOtherCluster(a: Status, b: Status): boolean {
   const hasId = (status: Status, other: Status): boolean =>
     status.history !== undefined && status.leader !== null && status.leader !== other.node;
   return (lacksId(a) && hasId(b, a)) || (lacksId(b) && hasId(a, b));
+}
+
+/**
+ * Returns the problems of the member with this status.
+ *
+ * @param statuses the known statuses of the cluster. The leader's has its view of the member.
+ */
+export function readCondition(status: Status, statuses: readonly Status[]): readonly Problem[] {
+  const leader = statuses.find(({ role, term }) => role === 'leader' && term === status.term);
+  const problems = listProblems(status.node, status.health, leader?.health);
+  // Only the quota of the leader rejects writes.
+  const hasOtherQuota = leader?.space && leader.space.quota !== status.space?.quota;
+  return hasOtherQuota ? problems.filter(({ check }) => check !== 'quota') : problems;
 }

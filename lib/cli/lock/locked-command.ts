@@ -9,7 +9,7 @@ import {
   ProcessTree,
   signalAll,
 } from '../supervision/process-table.ts';
-import type { Exit, ProcessSet } from '../supervision/stop.ts';
+import type { ProcessSet } from '../supervision/stop.ts';
 import type { Watchdog, WatchedCommand } from '../supervision/watchdog.ts';
 import { warn } from '../terminal.ts';
 
@@ -19,7 +19,7 @@ import { warn } from '../terminal.ts';
  * script, so a signal for all of those processes has to find them one by one.
  */
 export class LockedCommand {
-  readonly exited: Promise<Exit>;
+  readonly exited: WatchedCommand['exited'];
   /** The processes that must stop if the lock is lost. A daemon has left the process group. */
   readonly processes: ProcessSet = this.#createSet((table) =>
     includeChild(this.#inGroup.update(table, this.#findRoots(table, 'group')), this.#child),
@@ -46,16 +46,14 @@ export class LockedCommand {
     return new LockedCommand(await watchdog.spawn(program, argv, { stdio, env: variables }));
   }
 
-  private constructor({ child, marker, forgetPid, release }: WatchedCommand) {
+  private constructor({ child, exited, marker, forgetPid, release }: WatchedCommand) {
     this.#child = child;
     this.#marker = marker;
     this.release = release;
     // A signal that cannot be delivered, as to a command run by sudo, must not end the hold early.
     child.on('error', ({ message }) => warn(`raftmq: cannot signal the command: ${message}`));
     child.once('exit', forgetPid);
-    this.exited = new Promise((resolve) => {
-      child.once('exit', (code, signal) => resolve({ code, signal }));
-    });
+    this.exited = exited;
   }
 
   /** Searches the whole session, because a process under `timeout` leaves the process group. */
@@ -94,19 +92,11 @@ export class LockedCommand {
     const remaining = this.#remaining;
     if (remaining !== null)
       return this.#signalEach((table) => omit(remaining.find(table), listReached(table)), signal);
-    if (wasSentToGroup && !this.#hasOwnGroup) return;
+    // The command may have moved to a process group of its own, as `timeout` does.
+    const { pid } = this.#child;
+    if (wasSentToGroup && !listProcesses().some((it) => it.pid === pid && it.group === pid)) return;
     this.recordProcesses();
     this.#child.kill(signal);
-  }
-
-  /** Whether the command has moved to a process group of its own, as `timeout` does. */
-  get #hasOwnGroup(): boolean {
-    const { pid } = this.#child;
-    return listProcesses().some((it) => it.pid === pid && it.group === pid);
-  }
-
-  get #hasExited(): boolean {
-    return this.#child.exitCode !== null || this.#child.signalCode !== null;
   }
 
   #createSet(find: ProcessSet['find']): ProcessSet {
@@ -122,11 +112,11 @@ export class LockedCommand {
 
   /** Returns the command, and the processes that it has left in its process group or session. */
   #findRoots(all: ProcessTable, scope: 'group' | 'session'): ProcessTable {
-    const { pid: commandPid } = this.#child;
+    const { pid: commandPid, exitCode, signalCode } = this.#child;
     const scopes = [all.find(({ pid }) => pid === process.pid)?.[scope], commandPid];
     return all.filter(
       (it) =>
-        (it.pid === commandPid && !this.#hasExited) ||
+        (it.pid === commandPid && (exitCode ?? signalCode) === null) ||
         (scopes.includes(it[scope]) && hasVariable(it.pid, this.#marker)),
     );
   }

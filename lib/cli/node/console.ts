@@ -31,8 +31,10 @@ export type NodeConsole = {
 export function openNodeConsole(config: Config, id: number): NodeConsole {
   const output = new LineOutput((dropped) => logger.error('log.lost', dropped));
   const logger = openLogger(config.log, id, output);
+  const isCapable = process.stdout.isTTY === true && process.env['TERM'] !== 'dumb';
+  const wantsStatusLine = isCapable && config.log.status === 'auto' && isPretty(config.log);
   // If writes can block, the first redraw after Ctrl-S would stop the node.
-  if (!wantsStatusLine(config.log) || !output.isNonBlocking) return { logger, onStarted: () => {} };
+  if (!wantsStatusLine || !output.isNonBlocking) return { logger, onStarted: () => {} };
 
   let sample = (): NodeSample | null => null;
   startStatusLine(output, id, () => sample());
@@ -43,11 +45,6 @@ export function openNodeConsole(config: Config, id: number): NodeConsole {
       sample = () => takeSample(node, getContext());
     },
   };
-}
-
-function wantsStatusLine(log: Config['log']): boolean {
-  const isCapable = process.stdout.isTTY === true && process.env['TERM'] !== 'dumb';
-  return isCapable && log.status === 'auto' && isPretty(log);
 }
 
 function startStatusLine(output: LineOutput, id: number, sample: () => NodeSample | null): void {

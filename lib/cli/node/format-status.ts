@@ -18,11 +18,13 @@ type Field = readonly [long: string, medium: string, short: string];
  */
 export function formatStatus(id: number, sample: NodeSample, width: number, paint: Paint): string {
   const { role, term, leader, commit } = sample.status;
+  const leaderField: Field =
+    leader === null ? ['no leader', 'no leader', 'L-'] : labeled('leader', leader, 'L');
   const fields: readonly Field[] = [
     labeled('node', id),
     unabridged(describeRole(id, sample)),
     labeled('term', term),
-    ...(role === 'leader' ? [] : [describeLeader(leader)]),
+    ...(role === 'leader' ? [] : [leaderField]),
     labeled('commit', commit),
     describeHeartbeats(sample),
   ];
@@ -43,10 +45,6 @@ function describeRole(id: number, { status, isJoining }: NodeSample): string {
   if (status.role !== 'follower') return status.role;
   if (learners.includes(id) && !outgoing.includes(id)) return 'learner';
   return isJoining && !members.some((member) => member.id === id) ? 'joining' : 'follower';
-}
-
-function describeLeader(leader: number | null): Field {
-  return leader === null ? ['no leader', 'no leader', 'L-'] : labeled('leader', leader, 'L');
 }
 
 function describeHeartbeats({ status, heartbeats }: NodeSample): Field {

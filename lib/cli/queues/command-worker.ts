@@ -8,8 +8,9 @@ import { describeReason, withoutStack } from '../../client/features/queues/reaso
 import { toText } from '../../protocol/msgpack/to-text.ts';
 import { printable } from '../../util/characters.ts';
 import { exitCodeOf } from '../exit-codes.ts';
+import type { ExitStatus } from '../processes.ts';
 import { listProcesses } from '../supervision/process-table.ts';
-import { type Exit, KILL_AFTER_MS_DEFAULT, stopRemaining, terminate } from '../supervision/stop.ts';
+import { KILL_AFTER_MS_DEFAULT, stopRemaining, terminate } from '../supervision/stop.ts';
 import type { Watchdog } from '../supervision/watchdog.ts';
 import type { WORK } from '../syntax/queues.ts';
 import type { OptionValues } from '../syntax/types.ts';
@@ -126,7 +127,7 @@ export class CommandWorker {
   #start(job: Job, output: number | undefined): Promise<JobProcess> {
     const { id, attempt, delivery, key, group, tickAt, value } = job;
     const { program, argv, watchdog } = this.#spec;
-    const variables = {
+    const env = {
       RAFTMQ_QUEUE: this.#queue,
       RAFTMQ_JOB_ID: `${id}`,
       RAFTMQ_JOB_ATTEMPT: `${attempt}`,
@@ -138,7 +139,7 @@ export class CommandWorker {
     };
     const input = typeof value === 'string' || value instanceof Uint8Array ? value : toText(value);
     const onProgress = this.#spec.progress ? job.progress : undefined;
-    return JobProcess.start(watchdog, { program, argv, variables, input, output, onProgress });
+    return JobProcess.start(watchdog, { program, argv, env, input, output, onProgress });
   }
 
   /**
@@ -177,7 +178,7 @@ export class CommandWorker {
   }
 
   /** Returns whether a stop signal has ended both the command and the worker, as systemd sends it by default. */
-  async #isShutdown({ code, signal }: Exit): Promise<boolean> {
+  async #isShutdown({ code, signal }: ExitStatus): Promise<boolean> {
     if (!STOP_SIGNALS.some((name) => name === signal || exitCodeOf(name) === code)) return false;
     if (!this.worker.signal.aborted) await sleep(SIGNAL_SKEW_MS);
     return this.worker.signal.aborted;

@@ -99,11 +99,12 @@ export function formatJobDetails(job: JobRecord): string {
   return [describeJob(job), ...joinFacts(facts, ': ')].join('\n');
 }
 
+/** It omits the stack of the reason, which `--get` shows. */
 function formatLine(head: string, job: Partial<JobRecord>): string {
-  const facts = [head, ...joinFacts([...listFacts(job), ...listOutput(job, truncate)], ' ')].join(
-    ', ',
-  );
-  return `${facts}${formatCause(job.reason)}: ${truncate(job.value)}`;
+  const facts = joinFacts([...listFacts(job), ...listOutput(job, truncate)], ' ');
+  const { reason = '' } = job;
+  const cause = printable(removeFrames(reason).replaceAll('\ncaused by', '; caused by'));
+  return `${[head, ...facts].join(', ')}${reason && ` (${cause})`}: ${truncate(job.value)}`;
 }
 
 function describeJob({ id, state, held, removed, priority, attempts }: JobRecord): string {
@@ -159,13 +160,6 @@ function formatTime(epochMs: number | undefined): string | undefined {
   if (epochMs === undefined) return undefined;
   // A cron expression may have no further tick.
   return new Date(epochMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'never';
-}
-
-/** It omits the stack, which `--get` shows. */
-function formatCause(reason = ''): string {
-  return reason === ''
-    ? ''
-    : ` (${printable(removeFrames(reason).replaceAll('\ncaused by', '; caused by'))})`;
 }
 
 function truncate(value: unknown): string {

@@ -5,14 +5,14 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { includeChild, type ProcessTable, signalIfPossible } from '../supervision/process-table.ts';
-import type { Exit, ProcessSet } from '../supervision/stop.ts';
+import type { ProcessSet } from '../supervision/stop.ts';
 import type { Watchdog, WatchedCommand } from '../supervision/watchdog.ts';
 import { readProgress } from './job-output.ts';
 
 export type ProcessSpec = {
   readonly program: string;
   readonly argv: readonly string[];
-  readonly variables: Readonly<Record<string, string>>;
+  readonly env: Readonly<Record<string, string>>;
   readonly input: string | Uint8Array;
   /** The descriptor for standard output, if it is not that of the worker. */
   readonly output?: number | undefined;
@@ -25,22 +25,18 @@ export type ProcessSpec = {
  * and so that the worker can find the command and everything that it has started.
  */
 export class JobProcess implements ProcessSet {
-  readonly exited: Promise<Exit>;
+  readonly exited: WatchedCommand['exited'];
   readonly release: WatchedCommand['release'];
   readonly #child: ChildProcess;
 
   /** @throws If the program cannot be started. */
   static async start(watchdog: Watchdog, spec: ProcessSpec): Promise<JobProcess> {
-    const { program, argv, variables, input, output, onProgress } = spec;
+    const { program, argv, env, input, output, onProgress } = spec;
     const file = await openInput(input);
     try {
       const stdio: StdioOptions = [file?.fd ?? 'pipe', output ?? 'inherit', 'inherit'];
       if (onProgress) stdio.push('pipe');
-      const command = await watchdog.spawn(program, argv, {
-        stdio,
-        env: variables,
-        detached: true,
-      });
+      const command = await watchdog.spawn(program, argv, { stdio, env, detached: true });
       const { child } = command;
       // A command need not read its input. Only its exit code decides the outcome.
       child.stdin?.on('error', () => {}).end(input);
@@ -51,12 +47,10 @@ export class JobProcess implements ProcessSet {
     }
   }
 
-  private constructor({ child, release }: WatchedCommand) {
+  private constructor({ child, exited, release }: WatchedCommand) {
     this.release = release;
     this.#child = child;
-    this.exited = new Promise((resolve) => {
-      child.once('exit', (code, signal) => resolve({ code, signal }));
-    });
+    this.exited = exited;
   }
 
   find(table: ProcessTable): ProcessTable {

@@ -4,9 +4,10 @@ import { TXN_ITEMS_MAX } from '../../protocol/client/arguments.ts';
 import { JOBS_PER_OPERATION_MAX } from '../../protocol/client/queue-operations.ts';
 import { pack } from '../../protocol/msgpack/encode.ts';
 import { fingerprint } from '../../protocol/msgpack/fingerprint.ts';
-import { describeProgress, type LineSink } from '../input/forward-lines.ts';
+import { plural } from '../../util/plural.ts';
+import { describeLines, describeProgress, type LineSink } from '../input/forward-lines.ts';
 import type { Line } from '../input/line-batches.ts';
-import { SkippedLines } from './skipped-lines.ts';
+import { warn } from '../terminal.ts';
 
 /** The arguments of `queue.publish`, except for the values. */
 export type PublishSpec = Arguments & {
@@ -106,5 +107,28 @@ export class LinePublisher implements LineSink {
       else this.skipped.flush();
     }
     return results.flatMap(({ ids }) => ids);
+  }
+}
+
+/** Reports the lines that `publish --once` has skipped, with one message for consecutive lines. */
+class SkippedLines {
+  #first = 0;
+  #last = 0;
+  /** Blank lines have numbers too, so the range can be longer than this. */
+  #count = 0;
+
+  add(number: number): void {
+    if (this.#count === 0) this.#first = number;
+    this.#last = number;
+    this.#count += 1;
+  }
+
+  flush(): void {
+    if (this.#count === 0) return;
+    warn(
+      `raftmq: skipped ${plural(this.#count, 'line')} (${describeLines(this.#first, this.#last)}), ` +
+        'which an earlier command with this --once key has published',
+    );
+    this.#count = 0;
   }
 }

@@ -85,13 +85,16 @@ async function runCall(call: LibraryCall, context: ShellContext): Promise<boolea
 }
 
 /** Resolves to the lines to print. */
-function startCall(
+async function startCall(
   call: LibraryCall,
   { client, locks, abort }: ShellContext,
 ): Promise<readonly string[]> {
   switch (call.name) {
-    case 'publish':
-      return publishJob(client, ...call.values);
+    case 'publish': {
+      const [queue, value] = call.values;
+      const { id } = await client.queue(queue).publish(value);
+      return [`ok  job ${id}`];
+    }
     case 'queues':
       return inspectQueues(client, ...call.values);
     case 'groups':
@@ -152,7 +155,13 @@ async function printJoinProgress(
   const id = (node as { readonly id?: unknown } | undefined)?.id;
   if (learner === true || typeof id !== 'number') return;
   for (let previous = ''; ;) {
-    const [line, isFinal = false] = await fetchJoinState(client, id);
+    const [line, isFinal = false] = await client.members({ timeoutMs: POLL_TIMEOUT_MS }).then(
+      (result) => describeJoinState(result, id),
+      (reason: unknown): JoinState => {
+        if (!(reason instanceof RaftmqError)) throw reason;
+        return [`cannot get the progress of node ${id}: ${reason.reply.message}`];
+      },
+    );
     if (abort.aborted) return;
     if (line !== previous) printLine(line);
     if (isFinal) return;
@@ -163,15 +172,6 @@ async function printJoinProgress(
 
 /** A progress message, and whether it is the last one. */
 type JoinState = readonly [line: string, isFinal?: true];
-
-async function fetchJoinState(client: Pick<Client, 'members'>, id: number): Promise<JoinState> {
-  try {
-    return describeJoinState(await client.members({ timeoutMs: POLL_TIMEOUT_MS }), id);
-  } catch (reason) {
-    if (!(reason instanceof RaftmqError)) throw reason;
-    return [`cannot get the progress of node ${id}: ${reason.reply.message}`];
-  }
-}
 
 function describeJoinState({ members, catchingUp, joint }: MembersResult, id: number): JoinState {
   const member = members.find((entry) => entry.id === id);
@@ -188,16 +188,6 @@ function describeJoinState({ members, catchingUp, joint }: MembersResult, id: nu
         `node ${id} is a learner; waiting for it to start and catch up (press Ctrl-C to stop waiting)`,
       ]
     : [`node ${id} is catching up: ${match} of ${target} entries (round ${round})`];
-}
-
-/** Returns the output of `publish`. */
-async function publishJob(
-  client: Client,
-  queue: string,
-  value: unknown,
-): Promise<readonly string[]> {
-  const { id } = await client.queue(queue).publish(value);
-  return [`ok  job ${id}`];
 }
 
 /** Returns the output of `queues`. */

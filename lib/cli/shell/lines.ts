@@ -74,16 +74,12 @@ export const HISTORY_MAX = 1000;
 export function openHistory(option: string | undefined) {
   if (option === 'none') return { lines: [], save: () => null };
   const file = option ?? join(homedir(), '.raftmq_history');
-  return {
-    lines: readHistory(file),
-    save: (lines: readonly string[]) => writeHistory(file, lines),
-  };
-}
-
-function readHistory(file: string): string[] {
   // The file may not exist yet. If it is inaccessible, `save` reports that.
   const text = attempt(() => readFileSync(file, 'utf8')) ?? '';
-  return text.split('\n').filter(Boolean).reverse().slice(0, HISTORY_MAX);
+  return {
+    lines: text.split('\n').filter(Boolean).reverse().slice(0, HISTORY_MAX),
+    save: (lines: readonly string[]) => writeHistory(file, lines),
+  };
 }
 
 /**

@@ -9,7 +9,7 @@ import {
   parseLine,
   readParameters,
 } from '../request-parser.ts';
-import { parseValue, rejectOptionOrComment, Tokenizer, type Word } from '../tokenizer.ts';
+import { parseValue, rejectOptionOrComment, Tokenizer } from '../tokenizer.ts';
 import { parseTypedValue } from '../typed-input.ts';
 
 /** The number of jobs or groups that the shell lists. `raftmq queues` lists all of them. */
@@ -28,22 +28,10 @@ type LibraryCommand = Omit<CommandSyntax, 'parameters'> & {
   readonly parameters: readonly ReturnType<typeof required>[];
 };
 
-/** The parser of each parameter. The library validates the names of queues and locks. */
-const PARSERS = {
-  QUEUE: ({ text }: Word) => text,
-  VALUE: (word: Word, isTyped: boolean) =>
-    isTyped ? parseTypedValue(word) : parseValue(word.text),
-  STATE: ({ text }: Word) =>
-    JOB_STATES.find((state) => state === text) ??
-    throwConfigError(
-      `STATE must be one of ${JOB_STATES.join(', ')}, found ${JSON.stringify(text)}`,
-    ),
-  GROUP: ({ text }: Word) => text,
-  NAME: ({ text }: Word) => text,
-} as const;
+type ParameterName = 'QUEUE' | 'VALUE' | 'STATE' | 'GROUP' | 'NAME';
 
-const required = (name: keyof typeof PARSERS) => ({ name, optional: false });
-const optional = (name: keyof typeof PARSERS) => ({ name, optional: true });
+const required = (name: ParameterName) => ({ name, optional: false });
+const optional = (name: ParameterName) => ({ name, optional: true });
 
 const LIBRARY_COMMANDS: readonly LibraryCommand[] = [
   {
@@ -90,7 +78,13 @@ export function parseShellLine(
       const word = name === 'VALUE' ? words.rest() : words.next();
       if (word === null) return undefined;
       rejectOptionOrComment(word);
-      return PARSERS[name](word, isTyped);
+      const { text } = word;
+      if (name === 'VALUE') return isTyped ? parseTypedValue(word) : parseValue(text);
+      // The library validates the names of queues and locks.
+      if (name !== 'STATE' || JOB_STATES.some((state) => state === text)) return text;
+      return throwConfigError(
+        `STATE must be one of ${JOB_STATES.join(', ')}, found ${JSON.stringify(text)}`,
+      );
     });
     return { kind: 'Call', name: command.name, values } as LibraryCall;
   } catch (reason) {

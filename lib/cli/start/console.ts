@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import type { Config } from '../../../config/schema.ts';
 import { hideFile } from '../../util/git-ignore.ts';
 import { formatLogMessage } from '../../util/log-messages.ts';
-import { type DroppedLines, LineOutput } from '../format/line-output.ts';
+import { LineOutput } from '../format/line-output.ts';
 import { formatLogRecord, formatWithDate, type LogRecord, parseLogRecord } from '../format/log.ts';
 import { type Paint, paintFor, type Style, warn } from '../terminal.ts';
 
@@ -35,7 +35,7 @@ export function openConsole(
   if (log.format === 'json') return openJsonConsole(config);
   const paint = paintFor(process.stdout);
   const width = Math.max(...ids.map((id) => `node ${id}`.length), OWN_PREFIX.length);
-  const output = new LineOutput((dropped) => print(describeDropped(dropped)));
+  const output = new LineOutput((dropped) => print(formatLogMessage('log.lost', dropped).text));
   const write = (source: string, style: Style, text: string): void => {
     const prefix = paint(style, `${source.padEnd(width)} │ `);
     for (const line of text.split('\n')) output.write(`${prefix}${line}\n`);
@@ -106,7 +106,7 @@ function isAtLeast({ level }: LogRecord, minimum: string): boolean {
 const SEVERITY = ['debug', 'info', 'warn', 'error'];
 
 function openJsonConsole({ log }: Config): StartConsole {
-  const output = new LineOutput((dropped) => warn(describeDropped(dropped)));
+  const output = new LineOutput((dropped) => warn(formatLogMessage('log.lost', dropped).text));
   return {
     paint: paintFor(process.stderr),
     logPath: null,
@@ -117,10 +117,6 @@ function openJsonConsole({ log }: Config): StartConsole {
       if (record === null || isAtLeast(record, log.level)) output.write(`${line}\n`);
     },
   };
-}
-
-function describeDropped(dropped: DroppedLines): string {
-  return formatLogMessage('log.lost', dropped).text;
 }
 
 const OWN_PREFIX = 'raftmq';

@@ -8,8 +8,6 @@ export const KILL_AFTER_MS_DEFAULT = 5000;
 const POLL_MS_MAX = 250;
 const KILL_REPEAT_MS = 1000;
 
-export type Exit = { readonly code: number | null; readonly signal: NodeJS.Signals | null };
-
 /** Some processes of a command. The set changes as they fork and exit. */
 export type ProcessSet = {
   find(table: ProcessTable): ProcessTable;

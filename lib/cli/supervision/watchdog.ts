@@ -1,9 +1,11 @@
 /** Ends the commands of `raftmq lock` and `raftmq work` if that process dies without stopping them. */
+
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { environmentWithoutSecret } from '../../auth/secret.ts';
+import type { ExitStatus } from '../processes.ts';
 import { warn } from '../terminal.ts';
 import {
   describeProcesses,
@@ -30,6 +32,7 @@ const SCRIPT = `trap '' HUP INT QUIT TERM; while read -r verb word; do "$verb" "
 
 export type WatchedCommand = {
   readonly child: ChildProcess;
+  readonly exited: Promise<ExitStatus>;
   /** A variable that only this command's processes inherit, as `NAME=value`. */
   readonly marker: string;
   /** Stops relying on the ID of the command's process, which another process may get. */
@@ -85,7 +88,10 @@ export class Watchdog {
       const child = spawn(program, argv, { ...options, env });
       if (child.pid !== undefined) watch(child.pid);
       await once(child, 'spawn');
-      return { child, marker: `${MARKER}=${id}`, forgetPid: () => watch(EXITED), release };
+      const exited = new Promise<ExitStatus>((resolve) => {
+        child.once('exit', (code, signal) => resolve({ code, signal }));
+      });
+      return { child, exited, marker: `${MARKER}=${id}`, forgetPid: () => watch(EXITED), release };
     } catch (reason) {
       release();
       throw reason;

@@ -20,16 +20,15 @@ export const CLIENT_CONFIG_OPTIONS: OptionTable = {
   config: ['FILE', 'a JSON file with any subset of the settings'],
 };
 
-const KEYS = [
-  'FILE',
-  'the key file to authenticate with (default: RAFTMQ_KEYS, the secret in RAFTMQ_SECRET, or the cluster key in access.keys)',
-] as const;
 export const CONNECTION_OPTIONS = {
   endpoints: [
     'LIST',
     'the nodes to connect to: tcp://HOST:PORT,… (default: RAFTMQ_ENDPOINTS, or the configured nodes)',
   ],
-  keys: KEYS,
+  keys: [
+    'FILE',
+    'the key file to authenticate with (default: RAFTMQ_KEYS, the secret in RAFTMQ_SECRET, or the cluster key in access.keys)',
+  ],
 } as const;
 /** The options of a command that also receives events. */
 export const SUBSCRIBER_OPTIONS = {

@@ -17,7 +17,7 @@ import {
   TEXT,
   TIMEOUT,
 } from './common.ts';
-import type { OptionTable, Syntax } from './types.ts';
+import type { Syntax } from './types.ts';
 
 const TYPED = [
   null,
@@ -133,35 +133,30 @@ function hasValues(command: LineCommand): boolean {
 
 /** Returns the syntax of a one-line command such as `get` or `put`. */
 export function describeRequest(command: LineCommand): Syntax {
-  const words = command.parameters.map(({ name, optional }) =>
-    optional ? `[${name}]` : `<${name}>`,
-  );
+  const { name, op } = command;
+  const words = command.parameters.map((it) => (it.optional ? `[${it.name}]` : `<${it.name}>`));
   return {
     summary: command.help,
     arguments: words.join(' '),
-    options: listRequestOptions(command),
+    options: {
+      ...REQUEST_OPTIONS,
+      ...(findOperation(op, true)?.kind === 'read' && { stale: STALE }),
+      ...(name === 'get' && {
+        bytes: [null, 'print a string or binary value verbatim, without a trailing newline'],
+      }),
+      ...(takesValue(command) && {
+        bytes: [null, 'with - as VALUE, store standard input as raw bytes'],
+        text: TEXT,
+      }),
+      ...(hasValues(command) && { typed: TYPED }),
+      ...((name === 'put' || name === 'cas') && { ttl: TTL }),
+      ...(name === 'increment' && { ttl: COUNTER_TTL }),
+      ...Object.fromEntries(
+        flagsOf(command).map(([flag, [, help]]) => [flag, [null, help] as const]),
+      ),
+    },
     exclusive: [['typed', 'bytes', 'text']],
     ...(hasValues(command) && { manual: TYPED_MANUAL }),
-  };
-}
-
-/** Returns the options of a one-line command. */
-function listRequestOptions(command: LineCommand): OptionTable {
-  const { name, op } = command;
-  return {
-    ...REQUEST_OPTIONS,
-    ...(findOperation(op, true)?.kind === 'read' && { stale: STALE }),
-    ...(name === 'get' && {
-      bytes: [null, 'print a string or binary value verbatim, without a trailing newline'],
-    }),
-    ...(takesValue(command) && {
-      bytes: [null, 'with - as VALUE, store standard input as raw bytes'],
-      text: TEXT,
-    }),
-    ...(hasValues(command) && { typed: TYPED }),
-    ...((name === 'put' || name === 'cas') && { ttl: TTL }),
-    ...(name === 'increment' && { ttl: COUNTER_TTL }),
-    ...flagOptions(command),
   };
 }
 
@@ -190,11 +185,6 @@ const FLAGS_BY_COMMAND: Readonly<Record<string, Flags>> = {
 
 function flagsOf({ name }: LineCommand): readonly (readonly [name: string, flag: Flag])[] {
   return Object.entries(FLAGS_BY_COMMAND[name] ?? {});
-}
-
-/** Returns a command's flags as rows of an option table. */
-function flagOptions(command: LineCommand): Record<string, readonly [null, string]> {
-  return Object.fromEntries(flagsOf(command).map(([name, [, help]]) => [name, [null, help]]));
 }
 
 /** Returns the arguments for the given flags. */

@@ -84,6 +84,8 @@ export class AddressBook {
   readonly #deferredHellos = new Map<NodeId, Hello>();
   /** The members whose hello was accepted since their link last went down. */
   readonly #accepted = new Set<NodeId>();
+  /** The members that have sent a hello from their known address since their link came up. */
+  readonly confirmed = new Set<NodeId>();
   #auxiliaryLinkCount = 0;
   /** The last list passed to `setPeers`, as JSON, so that an unchanged list is skipped. */
   #dialedPeers = '';
@@ -190,12 +192,7 @@ export class AddressBook {
    */
   #effectiveMembers({ configuration, configurations }: RaftStatus): readonly Member[] {
     const { node, incarnation } = this.#context.identity;
-    const isSelfRecorded = configurations.some(({ configuration: { members } }) => {
-      return members.some(
-        (member) => member.id === node && matchesIncarnation(member, incarnation),
-      );
-    });
-    if (isSelfRecorded) return configuration.members;
+    if (configurations.some((at) => listsNode(at, node, incarnation))) return configuration.members;
     return configuration.members.map((member) => {
       return member.id === node ? member : { ...member, incarnation: null };
     });
@@ -208,12 +205,8 @@ export class AddressBook {
   #loadHints(): void {
     for (const endpoints of this.#context.configuredNodes) {
       const member = this.#members.get(endpoints.id);
-      if (
-        !member ||
-        member.id === this.#context.identity.node ||
-        isSameEndpoints(member, endpoints)
-      )
-        continue;
+      if (!member || isSameEndpoints(member, endpoints)) continue;
+      if (member.id === this.#context.identity.node) continue;
       this.#configFileHints.set(member.id, { link: this.#allocateAuxiliaryLink(), endpoints });
     }
   }
@@ -256,6 +249,7 @@ export class AddressBook {
 
   onDisconnected(id: NodeId): void {
     this.#accepted.delete(id);
+    this.confirmed.delete(id);
   }
 
   /**
@@ -318,6 +312,17 @@ export class AddressBook {
     return endpoints !== undefined && isSameEndpoints(endpoints, hello);
   }
 
+  /**
+   * Returns false if a member's hello names a new address while the member is still connected at
+   * its known one. The sender is then a copy, not a member that has moved. It must not receive
+   * Raft messages, or it would acknowledge entries that the real member lacks.
+   */
+  checkAddress(hello: Hello, isLinkUp: boolean): boolean {
+    if (!this.isKnownAddress(hello)) return !this.confirmed.has(hello.from);
+    if (isLinkUp) this.confirmed.add(hello.from);
+    return true;
+  }
+
   /** Records a member's hello, and dials the member at the endpoints that it advertises. */
   recordMemberHello(hello: Hello): void {
     const { from } = hello;
@@ -340,7 +345,12 @@ export class AddressBook {
       known.rejection = rejection;
       return known;
     }
-    if (this.#nonMembers.size >= NON_MEMBERS_MAX) this.#evictOldest();
+    if (this.#nonMembers.size >= NON_MEMBERS_MAX) {
+      const [oldest] = [...this.#nonMembers].reduce((a, b) =>
+        b[1].lastContactAt < a[1].lastContactAt ? b : a,
+      );
+      this.#nonMembers.delete(oldest);
+    }
     const isOtherCluster = rejection === 'ClusterNameMismatch' || rejection === 'ClusterIdMismatch';
     const needsAuxiliaryLink = this.#members.has(from) || isOtherCluster;
     const link = needsAuxiliaryLink ? this.#allocateAuxiliaryLink() : from;
@@ -348,13 +358,6 @@ export class AddressBook {
     this.#nonMembers.set(key, nonMember);
     this.dial();
     return nonMember;
-  }
-
-  #evictOldest(): void {
-    const [oldest] = [...this.#nonMembers].sort(
-      ([, a], [, b]) => a.lastContactAt - b.lastContactAt,
-    );
-    if (oldest) this.#nonMembers.delete(oldest[0]);
   }
 
   removeExpired(): void {
@@ -403,8 +406,10 @@ export function isAdditionCommitted(
 ): boolean {
   const isCommitted = (at: ConfigurationAt): boolean =>
     at.index <= commit || at !== configurations.at(-1);
-  const listsNode = ({ configuration: { members } }: ConfigurationAt): boolean =>
-    members.some((member) => member.id === id && matchesIncarnation(member, incarnation));
   // Older configurations may be from before a removal, after which the node has asked again.
-  return configurations.slice(-2).filter(isCommitted).some(listsNode);
+  return configurations.slice(-2).some((at) => isCommitted(at) && listsNode(at, id, incarnation));
+}
+
+function listsNode({ configuration }: ConfigurationAt, id: NodeId, incarnation: number): boolean {
+  return configuration.members.some((it) => it.id === id && matchesIncarnation(it, incarnation));
 }

@@ -25,18 +25,14 @@ export class ClusterIdCheck {
   readonly #reports = new Map<NodeId, ClusterInfo & { readonly receivedAt: Millis }>();
   /** For each node ID, the incarnation that rejected this node for a cluster ID mismatch. */
   readonly #rejectedBy = new Map<NodeId, number>();
-  #clusterId: number | null;
+  /** The committed cluster ID, or null if the cluster has none or this node has not seen it yet. */
+  clusterId: number | null;
 
   constructor(context: RaftContext, addressBook: AddressBook) {
     this.#context = context;
     this.#addressBook = addressBook;
     this.#origins = new OriginCheck(context, addressBook);
-    this.#clusterId = context.identity.clusterId ?? null;
-  }
-
-  /** The committed cluster ID, or null if the cluster has none or this node has not seen it yet. */
-  get clusterId(): number | null {
-    return this.#clusterId;
+    this.clusterId = context.identity.clusterId ?? null;
   }
 
   /** How this node's cluster started (see origin-check.ts). */
@@ -47,8 +43,8 @@ export class ClusterIdCheck {
   /** Adopts and persists a newly committed cluster ID. */
   onConfigurationChanged(status: RaftStatus): void {
     const clusterId = committedClusterId(status);
-    if (clusterId === null || clusterId === this.#clusterId) return;
-    this.#clusterId = clusterId;
+    if (clusterId === null || clusterId === this.clusterId) return;
+    this.clusterId = clusterId;
     this.#addressBook.onClusterIdCommitted();
     this.#context.persistIdentity({ history: clusterId });
   }
@@ -56,7 +52,7 @@ export class ClusterIdCheck {
   /** Creates this node's report for a peer. */
   createReport(to: NodeId): Omit<ClusterInfo, 'kind' | 'details' | keyof Sender> {
     return {
-      clusterId: this.#clusterId,
+      clusterId: this.clusterId,
       origin: this.origin,
       receiverIncarnation: this.#addressBook.member(to)?.incarnation ?? null,
       hasLeader: this.#addressBook.hasOwnLeader,
@@ -65,7 +61,7 @@ export class ClusterIdCheck {
 
   onReport(report: ClusterInfo): void {
     this.#reports.set(report.from, { ...report, receivedAt: this.#context.clock.now() });
-    if (!this.checkMismatch(report)) this.#origins.onAccepted(report, this.#clusterId);
+    if (!this.checkMismatch(report)) this.#origins.onAccepted(report, this.clusterId);
   }
 
   /**
@@ -74,10 +70,6 @@ export class ClusterIdCheck {
   onRejectedBy({ from, incarnation }: Sender): void {
     this.#rejectedBy.set(from, incarnation);
     this.#addressBook.recordClusterCheck(from, incarnation, true);
-  }
-
-  hasReported(sender: Sender): boolean {
-    return this.findReport(sender) !== null;
   }
 
   /**
@@ -106,7 +98,7 @@ export class ClusterIdCheck {
     const report = this.#reports.get(id);
     const recorded = this.#addressBook.member(id)?.incarnation ?? null;
     if (!report?.hasLeader || recorded === null || report.incarnation === recorded) return false;
-    return this.#clusterId === null || report.clusterId !== this.#clusterId;
+    return this.clusterId === null || report.clusterId !== this.clusterId;
   }
 
   /** Returns the latest report under a node ID, unless the node has stopped sending reports. */
@@ -125,7 +117,7 @@ export class ClusterIdCheck {
     const { role, configuration } = this.#addressBook.status;
     const isLeader = role === 'leader';
     // A leader's log holds every committed entry, even before the leader knows its commit index.
-    const clusterId = this.#clusterId ?? (isLeader ? configuration.history : null) ?? null;
+    const clusterId = this.clusterId ?? (isLeader ? configuration.history : null) ?? null;
     if (peerClusterId !== null && clusterId !== null) return peerClusterId !== clusterId;
     if (this.#rejectedBy.get(from) === incarnation) return true;
     // If the leader has no cluster ID, no node of its cluster can have one.

@@ -8,7 +8,6 @@ import { IdentityError, NotMemberError, UnsupportedVersionError } from '../../ut
 import type { RaftContext } from '../context.ts';
 import { type AddressBook, isAdditionCommitted, matchesIncarnation } from './address-book.ts';
 import type { ClusterIdCheck } from './cluster-id-check.ts';
-import type { DuplicateCheck } from './duplicate-check.ts';
 import {
   describeClusterIdMismatch,
   describeLostData,
@@ -20,7 +19,6 @@ import {
 } from './exit-messages.ts';
 import type { MachineMismatch } from './machine-check.ts';
 import { isBackup, isSameSource } from './origin-check.ts';
-import type { VersionNegotiation } from './version-negotiation.ts';
 
 /** After this long without a leader, a node accepts evidence that its own data is stale. */
 const LEADERLESS_TIMEOUT_MS = 5000;
@@ -29,9 +27,9 @@ const STARTUP_TIMEOUT_MS = 30_000;
 
 type ExitContext = RaftContext & {
   readonly addressBook: AddressBook;
-  readonly versions: Pick<VersionNegotiation, 'maxSupported'>;
+  /** The highest cluster version that this node supports. */
+  readonly maxSupported: number;
   readonly clusterIds: ClusterIdCheck;
-  readonly duplicates: Pick<DuplicateCheck, 'isConfirmed'>;
 };
 
 /**
@@ -79,7 +77,7 @@ export class ExitPolicy {
    */
   exitIfVersionUnsupported({ configuration }: RaftStatus): void {
     const version = enabledVersion(configuration);
-    const { maxSupported } = this.#context.versions;
+    const { maxSupported } = this.#context;
     if (version <= maxSupported) return;
     throw new UnsupportedVersionError(describeUnsupportedVersion(version, maxSupported));
   }
@@ -180,24 +178,20 @@ export class ExitPolicy {
 
   /** @throws {IdentityError} if the rejection shows that this node cannot continue. */
   onRejection(rejection: PeerRejection): void {
-    const { identity, versions } = this.#context;
+    const { identity, maxSupported } = this.#context;
     // A rejection of another incarnation is meant for a different process with this node's ID.
     if (rejection.rejectedIncarnation !== identity.incarnation || this.#isRemoved) return;
     if (!this.#handleRejection(rejection)) return;
     if (rejection.reason === 'ClusterIdMismatch') throw this.#createOtherClusterError(rejection);
-    const { reason } = rejection;
-    const ErrorClass =
-      reason === 'NotMember'
-        ? NotMemberError
-        : reason === 'VersionUnsupported'
-          ? UnsupportedVersionError
-          : IdentityError;
-    throw new ErrorClass(describeRejection(rejection, identity.node, versions.maxSupported));
+    const message = describeRejection(rejection, identity.node, maxSupported);
+    if (rejection.reason === 'NotMember') throw new NotMemberError(message);
+    if (rejection.reason === 'VersionUnsupported') throw new UnsupportedVersionError(message);
+    throw new IdentityError(message);
   }
 
   /** This method and the four `#handle…` methods below return true if the rejection is fatal. */
   #handleRejection(rejection: PeerRejection): boolean {
-    const { identity, addressBook, versions } = this.#context;
+    const { identity, addressBook, maxSupported } = this.#context;
     switch (rejection.reason) {
       case 'LogRegression':
         return addressBook.status.last < rejection.index;
@@ -205,7 +199,7 @@ export class ExitPolicy {
         return rejection.processId !== 0 && rejection.processId === identity.processId;
       case 'VersionUnsupported':
         // The peer may have missed this node's version advertisement.
-        return rejection.version > versions.maxSupported;
+        return rejection.version > maxSupported;
       case 'ClusterNameMismatch':
         return this.#handleClusterNameMismatch(rejection);
       case 'ClusterIdMismatch':
@@ -279,7 +273,7 @@ export class ExitPolicy {
 
   /** True if this node's cluster cannot form a quorum, because another cluster has replaced it. */
   #isQuorumUnreachable(rejectedBy: NodeId): boolean {
-    const { clusterIds, duplicates, identity, addressBook } = this.#context;
+    const { clusterIds, identity, addressBook } = this.#context;
     const { configuration } = addressBook.status;
     if (!this.#isLeaderlessFor(LEADERLESS_TIMEOUT_MS)) return false;
     if (clusterIds.clusterId === null) return true;
@@ -288,7 +282,8 @@ export class ExitPolicy {
     // The other members could still form a quorum, but after membership changes most of them may
     // be gone permanently. Give them time to start.
     if (!this.#isLeaderlessFor(STARTUP_TIMEOUT_MS)) return false;
-    const isRunning = (id: NodeId): boolean => id === identity.node || duplicates.isConfirmed(id);
+    const isRunning = (id: NodeId): boolean =>
+      id === identity.node || addressBook.confirmed.has(id);
     if (isQuorum(configuration, isRunning)) return false;
 
     // One rejecting member may be a stray node at that member's address. Require more evidence:

@@ -11,8 +11,13 @@ import type {
   VersionInfo,
 } from '../../protocol/peer/handshake.ts';
 import type { Input } from '../../raft/input.ts';
-import { OLDEST_VERSION, PREVIOUS_VERSION } from '../../raft/membership/cluster-version.ts';
+import {
+  NEWEST_VERSION,
+  OLDEST_VERSION,
+  PREVIOUS_VERSION,
+} from '../../raft/membership/cluster-version.ts';
 import type { LogRegression, Output } from '../../raft/output.ts';
+import { committedVersion } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Member, NodeId } from '../../raft/types.ts';
 import type { LinkEvent } from '../../transport/network.ts';
@@ -20,12 +25,11 @@ import { type LogFields, type Logger, rateLimited } from '../../util/logger.ts';
 import type { RaftContext } from '../context.ts';
 import { type AddressBook, matchesIncarnation, type NonMemberPeer } from './address-book.ts';
 import { ClusterIdCheck } from './cluster-id-check.ts';
-import { DuplicateCheck } from './duplicate-check.ts';
+import { DuplicateDetector } from './duplicate-check.ts';
 import { ExitPolicy } from './exit-policy.ts';
 import { FindingsTracker } from './findings-tracker.ts';
-import { MachineCheck } from './machine-check.ts';
+import { findMachineMismatch, readOwnDetails } from './machine-check.ts';
 import { MemberInfoUpdater } from './member-info-updater.ts';
-import { VersionNegotiation } from './version-negotiation.ts';
 import { WaitReporter } from './wait-reporter.ts';
 
 /** The values of `reason` in the log event `node.refused`, which are public. */
@@ -43,8 +47,8 @@ const LOGGED_REASONS = {
 /**
  * The peer handshake. A node sends three messages over each link, in this order:
  *
- * 1. a version advertisement (`VersionInfo`), for `VersionNegotiation` and `DuplicateCheck`;
- * 2. a cluster ID report (`ClusterInfo`), for `ClusterIdCheck` and `MachineCheck`;
+ * 1. a version advertisement (`VersionInfo`), whose process ID is for the `DuplicateDetector`;
+ * 2. a cluster ID report (`ClusterInfo`), for `ClusterIdCheck` and `findMachineMismatch`;
  * 3. a `Hello` with its addresses.
  *
  * The receiver accepts or rejects the sender when the hello arrives. It replies only to reject
@@ -54,37 +58,37 @@ export class Handshake {
   readonly #context: RaftContext;
   readonly #addressBook: AddressBook;
   readonly #logger: Logger;
-  readonly #versions: VersionNegotiation;
   readonly #clusterIds: ClusterIdCheck;
-  readonly #machines: MachineCheck;
-  readonly #duplicates: DuplicateCheck;
   readonly #findings: FindingsTracker;
   readonly #exitPolicy: ExitPolicy;
   readonly #memberUpdater: MemberInfoUpdater;
   readonly #waitReporter: WaitReporter;
   readonly #openLinks = new Set<number>();
+  readonly #duplicates = new Map<NodeId, DuplicateDetector>();
+  /** A peer's advertisement ends with its link, because it may come back with a different binary. */
+  readonly #advertisements = new Map<NodeId, VersionInfo>();
+  /** The highest cluster version that this node supports. */
+  readonly #maxSupported: number;
+  /** The version of the latest committed configuration. */
+  #clusterVersion = OLDEST_VERSION;
 
   /** @param submit passes an input to the Raft core. */
   constructor(context: RaftContext, addressBook: AddressBook, submit: (input: Input) => void) {
     const logger = rateLimited(context.logger, { by: ['id', 'reason'], now: context.clock.now });
-    const versions = new VersionNegotiation(context);
+    const maxSupported = context.identity.version ?? NEWEST_VERSION;
     const clusterIds = new ClusterIdCheck(context, addressBook);
-    const duplicates = new DuplicateCheck(context.clock, addressBook);
     this.#context = context;
     this.#addressBook = addressBook;
     this.#logger = logger;
-    this.#versions = versions;
+    this.#maxSupported = maxSupported;
     this.#clusterIds = clusterIds;
-    this.#machines = new MachineCheck(context, addressBook);
-    this.#duplicates = duplicates;
     this.#findings = new FindingsTracker(context, addressBook);
     this.#exitPolicy = new ExitPolicy({
       ...context,
       logger,
       addressBook,
-      versions,
+      maxSupported,
       clusterIds,
-      duplicates,
     });
     this.#memberUpdater = new MemberInfoUpdater(context, addressBook, submit);
     this.#waitReporter = new WaitReporter(context, addressBook);
@@ -93,7 +97,12 @@ export class Handshake {
 
   onMembershipChange(status: RaftStatus): void {
     this.#exitPolicy.exitIfVersionUnsupported(status);
-    this.#versions.onConfigurationChanged(status);
+    const version = committedVersion(status);
+    if (version !== this.#clusterVersion) {
+      this.#clusterVersion = version;
+      // This keeps an older binary from opening this node's data.
+      this.#context.persistIdentity({ version });
+    }
     this.#clusterIds.onConfigurationChanged(status);
     this.#findings.publish();
   }
@@ -112,8 +121,7 @@ export class Handshake {
   onLink({ peer: link, up }: LinkEvent): void {
     if (!up) {
       this.#openLinks.delete(link);
-      this.#versions.onDisconnected(link);
-      this.#duplicates.onDisconnected(link);
+      this.#advertisements.delete(link);
       this.#addressBook.onDisconnected(link);
       this.#findings.recordMachineVersion(link, null);
       return;
@@ -162,9 +170,14 @@ export class Handshake {
     const { from, incarnation } = advertisement;
     const member = this.#addressBook.member(from);
     if (member && !matchesIncarnation(member, incarnation)) return;
-    this.#versions.recordAdvertisement(advertisement);
+    this.#advertisements.set(from, advertisement);
     this.#addressBook.recordVersion(advertisement);
-    this.#duplicates.recordProcessId(advertisement);
+    const detector = this.#duplicates.getOrInsertComputed(from, () => new DuplicateDetector());
+    detector.onVersionInfo(advertisement, this.#context.clock.now());
+  }
+
+  #findDuplicateProcess(id: NodeId): number | null {
+    return this.#duplicates.get(id)?.findDuplicate(this.#context.clock.now()) ?? null;
   }
 
   #onClusterIdReport(report: ClusterInfo): void {
@@ -177,7 +190,7 @@ export class Handshake {
 
   #checkMachine(report: ClusterInfo): void {
     const { from, incarnation, details } = report;
-    const mismatch = this.#machines.findMismatch(report);
+    const mismatch = findMachineMismatch(this.#context, this.#addressBook.status, report);
     this.#addressBook.recordMachineCheck(from, incarnation, mismatch?.problem ?? null);
     const member = this.#addressBook.member(from);
     // A process that merely has a member's ID speaks neither for that member nor for the cluster.
@@ -192,12 +205,14 @@ export class Handshake {
   #onHello(hello: Hello): void {
     if (!this.#checkClusterAndNodeId(hello)) return;
     const member = this.#addressBook.member(hello.from);
-    const version = this.#versions.findVersion(hello);
-    if (version !== null && version < Math.max(PREVIOUS_VERSION, this.#versions.clusterVersion))
+    // The advertisement may have been lost with a link. The next hello then decides.
+    const advertisement = this.#advertisements.get(hello.from);
+    const version = advertisement?.incarnation === hello.incarnation ? advertisement.version : null;
+    if (version !== null && version < Math.max(PREVIOUS_VERSION, this.#clusterVersion))
       return this.#rejectOutdated(hello, version, member !== null);
     // Accepting a member for the first time records (pins) its incarnation in the configuration, and
     // accepting a non-member lets it act as a leader, so the sender's report must be checked first.
-    if ((member?.incarnation ?? null) === null && !this.#clusterIds.hasReported(hello)) {
+    if ((member?.incarnation ?? null) === null && !this.#clusterIds.findReport(hello)) {
       this.#addressBook.deferHello(hello);
       // A non-member sends its report only after this node has dialed it.
       if (!member) this.#trackNonMember(hello, null);
@@ -218,7 +233,7 @@ export class Handshake {
    * node that has skipped a release would stop all those that still run the cluster.
    */
   #rejectOutdated(hello: Hello, version: number, isMember: boolean): void {
-    const switched = this.#versions.clusterVersion;
+    const switched = this.#clusterVersion;
     if (switched >= PREVIOUS_VERSION)
       this.#logRejection(hello, 'VersionUnsupported', { version, switched });
     else this.#logRejection(hello, 'ReleaseSkipped', { version, required: PREVIOUS_VERSION });
@@ -258,7 +273,7 @@ export class Handshake {
    */
   #rejectOtherMachine(hello: Hello): boolean {
     const report = this.#clusterIds.findReport(hello);
-    const mismatch = report && this.#machines.findMismatch(report);
+    const mismatch = report && findMachineMismatch(this.#context, this.#addressBook.status, report);
     if (!mismatch) return false;
     this.#logRejection(hello, 'MachineMismatch', { problem: mismatch.problem });
     this.#findings.recordConflict(hello.from, 'machine');
@@ -284,12 +299,12 @@ export class Handshake {
 
   /** Dials a member where its hello says. Returns false instead if the sender is a copy of the member. */
   #acceptAddress(hello: Hello): boolean {
-    if (this.#duplicates.findDuplicateProcess(hello.from) !== null) {
+    if (this.#findDuplicateProcess(hello.from) !== null) {
       this.#logRejection(hello, 'DuplicateProcess');
       this.#trackNonMember(hello, 'DuplicateProcess');
       return false;
     }
-    if (!this.#duplicates.checkAddress(hello, this.#openLinks.has(hello.from))) return false;
+    if (!this.#addressBook.checkAddress(hello, this.#openLinks.has(hello.from))) return false;
     this.#addressBook.recordMemberHello(hello);
     return true;
   }
@@ -318,14 +333,11 @@ export class Handshake {
     const to = this.#addressBook.findRecipient(link);
     if (to === null) return;
     const { network, identity, endpoints, stateMachine } = this.#context;
-    const advertisement = {
-      version: this.#versions.maxSupported,
-      processId: identity.processId ?? 0,
-    };
+    const advertisement = { version: this.#maxSupported, processId: identity.processId ?? 0 };
     const commands = stateMachine.deployment?.commands;
     const report = {
       ...this.#clusterIds.createReport(to),
-      details: this.#machines.details,
+      details: readOwnDetails(this.#context, this.#addressBook.status),
       ...(commands && { commands }),
     };
     network.toPeer(link, encodePeerMessage('VersionInfo', advertisement, to, identity));
@@ -339,8 +351,8 @@ export class Handshake {
     const { network, identity } = this.#context;
     const details = {
       index: this.#addressBook.status.configurationIndex,
-      version: this.#versions.clusterVersion,
-      processId: this.#duplicates.findDuplicateProcess(hello.from) ?? 0,
+      version: this.#clusterVersion,
+      processId: this.#findDuplicateProcess(hello.from) ?? 0,
     };
     network.toPeer(link, encodeRejection(hello, reason, details, identity));
   }

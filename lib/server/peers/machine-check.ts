@@ -1,6 +1,6 @@
 import type { ClusterInfo, NodeDetails } from '../../protocol/peer/handshake.ts';
+import type { RaftStatus } from '../../raft/state/status.ts';
 import type { RaftContext } from '../context.ts';
-import type { AddressBook } from './address-book.ts';
 import { describeMachine, isNewlyNamed, toMachineId } from './machine-identity.ts';
 
 /** The version of a state machine that does not declare one. */
@@ -12,48 +12,43 @@ export type MachineMismatch = {
   readonly problem: string;
 };
 
+/** Returns the details that this node reports about itself. */
+export function readOwnDetails(
+  { stateMachine, isBuiltInMachine = false }: RaftContext,
+  { last }: RaftStatus,
+): NodeDetails {
+  return {
+    isLogEmpty: last === 0,
+    machine: toMachineId(isBuiltInMachine, stateMachine.machineName),
+    machineVersion: stateMachine.machineVersion ?? DEFAULT_MACHINE_VERSION,
+    enabledMachineVersion: stateMachine.enabledMachineVersion ?? 0,
+  };
+}
+
 /**
- * Compares a peer's state machine with this node's. Nodes that run different machines would compute
- * different states from one log, so they must not vote for or follow each other.
+ * Compares a peer's state machine with this node's, and returns null if they match. Nodes that run different
+ * machines would compute different states from one log, so they must not vote for or follow each other.
  */
-export class MachineCheck {
-  readonly #context: RaftContext;
-  readonly #addressBook: Pick<AddressBook, 'status'>;
-
-  constructor(context: RaftContext, addressBook: Pick<AddressBook, 'status'>) {
-    this.#context = context;
-    this.#addressBook = addressBook;
+export function findMachineMismatch(
+  context: RaftContext,
+  status: RaftStatus,
+  { from, details: peer }: ClusterInfo,
+): MachineMismatch | null {
+  const own = readOwnDetails(context, status);
+  const self = context.identity.node;
+  if (!isSameMachine(own, peer)) {
+    const problem =
+      `state machine mismatch: node ${from} runs ${describeMachine(peer.machine)}, but node ` +
+      `${self} runs ${describeMachine(own.machine)}`;
+    return { kind: 'different', problem };
   }
-
-  /** The details that this node reports about itself. */
-  get details(): NodeDetails {
-    const { stateMachine, isBuiltInMachine = false } = this.#context;
-    return {
-      isLogEmpty: this.#addressBook.status.last === 0,
-      machine: toMachineId(isBuiltInMachine, stateMachine.machineName),
-      machineVersion: stateMachine.machineVersion ?? DEFAULT_MACHINE_VERSION,
-      enabledMachineVersion: stateMachine.enabledMachineVersion ?? 0,
-    };
+  if (own.machineVersion < peer.enabledMachineVersion) {
+    return { kind: 'selfOutdated', problem: describeOutdated(self, own, peer) };
   }
-
-  /** Returns null if the machines match. */
-  findMismatch({ from, details: peer }: ClusterInfo): MachineMismatch | null {
-    const own = this.details;
-    const self = this.#context.identity.node;
-    if (!isSameMachine(own, peer)) {
-      const problem =
-        `state machine mismatch: node ${from} runs ${describeMachine(peer.machine)}, but node ` +
-        `${self} runs ${describeMachine(own.machine)}`;
-      return { kind: 'different', problem };
-    }
-    if (own.machineVersion < peer.enabledMachineVersion) {
-      return { kind: 'selfOutdated', problem: describeOutdated(self, own, peer) };
-    }
-    if (peer.machineVersion < own.enabledMachineVersion) {
-      return { kind: 'peerOutdated', problem: describeOutdated(from, peer, own) };
-    }
-    return null;
+  if (peer.machineVersion < own.enabledMachineVersion) {
+    return { kind: 'peerOutdated', problem: describeOutdated(from, peer, own) };
   }
+  return null;
 }
 
 /**

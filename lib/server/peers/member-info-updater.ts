@@ -68,14 +68,12 @@ export class MemberInfoUpdater {
     this.#forgetMoved(configuration.members);
     if (role !== 'leader' || commit < configurationIndex) return;
     if (configuration.outgoing.length > 0) return;
-    const members = configuration.members.flatMap((member) => {
-      const reported = this.#reported.get(member.id);
-      return reported && needsUpdate(member, reported, enabledVersion(configuration))
-        ? [reported]
-        : [];
+    const changes = configuration.members.flatMap((recorded) => {
+      const member = this.#reported.get(recorded.id);
+      if (!member || !needsUpdate(recorded, member, enabledVersion(configuration))) return [];
+      return { kind: 'update', member } as const;
     });
-    if (members.length === 0) return;
-    const changes = members.map((member) => ({ kind: 'update', member }) as const);
+    if (changes.length === 0) return;
     this.#submit({ kind: 'ReconfigureRequested', requestId: MEMBER_UPDATE_ID, changes });
   }
 
@@ -98,11 +96,8 @@ export class MemberInfoUpdater {
  * hello is not recorded.
  */
 function needsUpdate(member: Member, reported: Member, version: number): boolean {
-  if (
-    !matchesIncarnation(member, reported.incarnation ?? 0) ||
-    maxSupportedVersion(reported) < version
-  )
-    return false;
+  if (!matchesIncarnation(member, reported.incarnation ?? 0)) return false;
+  if (maxSupportedVersion(reported) < version) return false;
   const isVersionRecorded = maxSupportedVersion(member) === maxSupportedVersion(reported);
   return member.incarnation === null || !isSameEndpoints(member, reported) || !isVersionRecorded;
 }

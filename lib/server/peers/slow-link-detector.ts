@@ -117,7 +117,5 @@ export class SlowLinkDetector {
 /** The followers share the leader's uplink, so the entries for any of them can delay a heartbeat. */
 function hasQueue({ state: { role } }: HeartbeatOutput): boolean {
   if (role.name !== 'leader') return false;
-  for (const { bytesInTransit } of role.progress.values())
-    if (bytesInTransit >= QUEUED_BYTES_MIN) return true;
-  return false;
+  return role.progress.values().some(({ bytesInTransit }) => bytesInTransit >= QUEUED_BYTES_MIN);
 }

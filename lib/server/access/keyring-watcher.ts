@@ -14,7 +14,7 @@ import { formatSecret, toSecretEntry } from '../../auth/secret.ts';
 import { AuthMetrics } from '../../transport/auth-metrics.ts';
 import type { AuthOptions } from '../../transport/authenticator.ts';
 import type { KeyringTarget } from '../../transport/network.ts';
-import type { LogFields, Logger } from '../../util/logger.ts';
+import type { Logger } from '../../util/logger.ts';
 import { findMountedFiles } from '../../util/mounts.ts';
 import type { GivenAccess } from './node-credentials.ts';
 
@@ -129,11 +129,10 @@ export class KeyringWatcher {
     const [previous, current] = [listRoles(this.keyring), listRoles(keyring)];
     const added = [...current].filter(([name, role]) => previous.get(name) !== role);
     const removed = [...previous.keys()].filter((name) => !current.has(name));
-    const fields: LogFields = {
+    this.#logger.info('access.keys', {
       ...(added.length > 0 && { added: added.map(([name, role]) => `${name} (${role})`) }),
       ...(removed.length > 0 && { removed }),
-    };
-    this.#logger.info('access.keys', fields);
+    });
   }
 }
 

@@ -81,7 +81,9 @@ export class AuditLog {
       this.#intervalEnd = now + INTERVAL_MS;
     }
     const { principal, address = null } = route;
-    const tally = this.#tallyOf(op, principal?.name ?? null);
+    const client = principal?.name ?? null;
+    const empty = { fields: { op, client }, linesBySource: new Map(), lines: 0, suppressed: 0 };
+    const tally = this.#tallies.getOrInsert(JSON.stringify([op, client]), empty);
     // Without authentication, only their connections distinguish clients.
     const source = address ?? route.route.toString('latin1');
     const lines = tally.linesBySource.get(source) ?? 0;
@@ -93,12 +95,6 @@ export class AuditLog {
     tally.linesBySource.set(source, lines + 1);
     tally.lines += 1;
     logger.info('audit.request', { ...tally.fields, address, args: formatArgs(args), ...extra });
-  }
-
-  #tallyOf(op: string, client: string | null): Tally {
-    const key = JSON.stringify([op, client]);
-    const empty = { fields: { op, client }, linesBySource: new Map(), lines: 0, suppressed: 0 };
-    return this.#tallies.getOrInsert(key, empty);
   }
 }
 

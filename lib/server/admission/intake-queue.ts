@@ -72,8 +72,7 @@ export class IntakeQueue {
   }
 
   #takePart(queue: ClientQueue): MeasuredPart {
-    if (queue.parts.length === 0)
-      queue.parts = divideMessage(queue.messages[0] as ClientMessage, BURST_MAX);
+    if (queue.parts.length === 0) queue.parts = divideMessage(queue.messages[0] as ClientMessage);
     if (queue.parts.length === 1) {
       const bytes = sizeOf(queue.messages.shift() as ClientMessage);
       queue.bytes -= bytes;
@@ -124,7 +123,7 @@ type MeasuredPart = PartSize & { readonly message: MessagePart };
  * Divides a message between requests. A part ends with the request that reaches either limit, and a
  * message of one part is returned as it is.
  */
-function divideMessage(message: ClientMessage, max: Readonly<PartSize>): MeasuredPart[] {
+function divideMessage(message: ClientMessage): MeasuredPart[] {
   const parts: (PartSize & { readonly frames: Buffer[] })[] = [];
   let part: (typeof parts)[number] | null = null;
   let requestCount = 0;
@@ -138,7 +137,7 @@ function divideMessage(message: ClientMessage, max: Readonly<PartSize>): Measure
       part.requests += 1;
       requestCount += 1;
       const isFull: boolean =
-        part.requests >= max.requests || part.bytes + end - start >= max.bytes;
+        part.requests >= BURST_MAX.requests || part.bytes + end - start >= BURST_MAX.bytes;
       if (!isFull && end < frame.length) continue;
       // The copy keeps a pending request from retaining the whole frame.
       const isWhole = end - start === frame.length;

@@ -10,9 +10,6 @@ import {
   type RecordOf,
 } from '../../util/shared-record.ts';
 
-/** A limit that a node has reached. */
-export type SpaceLimit = 'disk' | 'quota';
-
 /** The `space` field of the `status` reply. All sizes are in bytes. */
 export type SpaceStatus = {
   /** Omitted if the file system does not report its size. */
@@ -26,7 +23,7 @@ export type SpaceStatus = {
   readonly stored?: number;
   readonly quota?: number;
   /** The limit that has been reached and the node that reached it, or null. */
-  readonly limit: SpaceLimit | null;
+  readonly limit: 'disk' | 'quota' | null;
   readonly node: NodeId | null;
 };
 
@@ -97,28 +94,20 @@ const LAYOUT = {
  * because the client service and the Raft core may run on different threads. Sizes are in bytes.
  */
 export class SpaceGauges {
-  readonly memory: SharedArrayBuffer;
-  readonly disk: RecordOf<typeof DISK>;
-  readonly room: RecordOf<typeof ROOM>;
-  readonly limits: RecordOf<typeof LIMITS>;
-  readonly reclaimer: RecordOf<typeof RECLAIMER>;
-  readonly log: RecordOf<typeof LOG>;
+  declare readonly memory: SharedArrayBuffer;
+  declare readonly disk: RecordOf<typeof DISK>;
+  declare readonly room: RecordOf<typeof ROOM>;
+  declare readonly limits: RecordOf<typeof LIMITS>;
+  declare readonly reclaimer: RecordOf<typeof RECLAIMER>;
+  declare readonly log: RecordOf<typeof LOG>;
   /** `CapacitySampler` writes it. */
-  readonly awaitedEntry: RecordOf<typeof AWAITED>;
+  declare readonly awaitedEntry: RecordOf<typeof AWAITED>;
   /** `SnapshotReceiver` writes it. */
-  readonly awaitedSnapshot: RecordOf<typeof AWAITED>;
+  declare readonly awaitedSnapshot: RecordOf<typeof AWAITED>;
 
   /** @param memory The `memory` of an instance on another thread, to share its values. */
   constructor(memory?: SharedArrayBuffer) {
-    const records = createSharedRecords(LAYOUT, memory);
-    this.memory = records.memory;
-    this.disk = records.disk;
-    this.room = records.room;
-    this.limits = records.limits;
-    this.reclaimer = records.reclaimer;
-    this.log = records.log;
-    this.awaitedEntry = records.awaitedEntry;
-    this.awaitedSnapshot = records.awaitedSnapshot;
+    Object.assign(this, createSharedRecords(LAYOUT, memory));
   }
 
   get status(): SpaceStatus {

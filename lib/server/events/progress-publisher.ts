@@ -109,19 +109,17 @@ export class ProgressPublisher<C extends KeyRevision> {
     for (const { topic, fields } of this.prefixes.nextNotifications())
       this.#publish(topic, { ...fields, ...clusterIdField });
     // These events come last, so a full queue that dropped the notifications drops them too.
-    if (this.#isSubscribed(NODE_PROGRESS_TOPIC)) this.#publishProgress(rev, clusterIdField);
+    if (this.#isSubscribed(NODE_PROGRESS_TOPIC)) {
+      this.#progressRound += 1;
+      const fields = { rev, every: this.prefixes.everyMs, round: this.#progressRound };
+      this.#publish(NODE_PROGRESS_TOPIC, {
+        ...fields,
+        batches: true,
+        exact: true,
+        ...clusterIdField,
+      });
+    }
     if (this.#isSubscribed(WATCH_STATUS_TOPIC)) this.#publishStatus(state, rev, clusterIdField);
-  }
-
-  #publishProgress(rev: number, clusterIdField: ClusterIdField): void {
-    this.#progressRound += 1;
-    const fields = { rev, every: this.prefixes.everyMs, round: this.#progressRound };
-    this.#publish(NODE_PROGRESS_TOPIC, {
-      ...fields,
-      batches: true,
-      exact: true,
-      ...clusterIdField,
-    });
   }
 
   #publishStatus(state: RaftState, rev: number, clusterIdField: ClusterIdField): void {

@@ -152,7 +152,7 @@ export class EventPublisher {
     this.publish('node.stop', { version: this.#context.version });
   }
 
-  /** Publishes that a snapshot was taken, sent or received. See also `#publishIfInstalled`. */
+  /** Publishes that a snapshot was taken, sent or received. `onApplied` publishes an install. */
   onSnapshot(event: SnapshotEvent): void {
     if (event.kind === 'failed' || event.kind === 'damaged' || event.kind === 'lost') return;
     const { kind, snapshot } = event;
@@ -160,15 +160,13 @@ export class EventPublisher {
     this.publish('raft.snapshot', { kind, index, bytes, ...snapshotPeerFields(event) });
   }
 
-  #publishIfInstalled({ index, bytes }: Snapshot): void {
-    if (this.#context.stateMachine.applied < index) return;
-    this.#pendingSnapshot = null;
-    this.publish('raft.snapshot', { kind: 'installed', index, bytes });
-  }
-
   onApplied(batch: readonly Applied[]): void {
-    if (this.#pendingSnapshot) this.#publishIfInstalled(this.#pendingSnapshot);
-    const { network } = this.#context;
+    const { network, stateMachine } = this.#context;
+    if (this.#pendingSnapshot && stateMachine.applied >= this.#pendingSnapshot.index) {
+      const { index, bytes } = this.#pendingSnapshot;
+      this.#pendingSnapshot = null;
+      this.publish('raft.snapshot', { kind: 'installed', index, bytes });
+    }
     const hasKeySubscribers = network.hasSubscriberUnder(KEY_TOPIC_PREFIX);
     // Usually no client is watching, so the changes need no processing.
     if (!this.#progress.updatePrefixes() && !hasKeySubscribers) return;

@@ -91,9 +91,10 @@ export class WatchProgress<C extends KeyRevision> {
   readonly #index = new WatchIndex<WatchedPrefix<C>>();
   /** The position of the rotation in `#watched`. */
   #rotation: Iterator<WatchedPrefix<C>, undefined> | null = null;
-  /** The revs at the start of the current rotation and of the last complete one. */
+  /** The rev at the start of the current rotation. */
   #rotationRev = 0;
-  #notifiedRev = 0;
+  /** The rev at the start of the last complete one, which the notifications of every prefix have reached. */
+  notifiedRev = 0;
   /**
    * The prefixes that were subscribed to or changed since their last notification. Their
    * subscribers may have missed an event, and should not wait a whole rotation to find out.
@@ -110,11 +111,6 @@ export class WatchProgress<C extends KeyRevision> {
   /** The number of watched prefixes. */
   get size(): number {
     return this.#watched.size;
-  }
-
-  /** A rev that the notifications of every watched prefix have reached. */
-  get notifiedRev(): number {
-    return this.#notifiedRev;
   }
 
   /** The longest time until any one prefix is notified again. */
@@ -282,7 +278,7 @@ export class WatchProgress<C extends KeyRevision> {
     const next = this.#rotation?.next().value;
     if (next) return next;
     this.#rotation = this.#watched.values();
-    this.#notifiedRev = this.#rotationRev;
+    this.notifiedRev = this.#rotationRev;
     this.#rotationRev = this.#rev;
     return this.#nextInRotation();
   }

@@ -130,7 +130,12 @@ export class NodeHealth {
 
   ready(): readonly HealthCheck[] {
     const health = this.#node?.peerStatus?.current.health;
-    if (!health) return [{ name: 'start', failure: this.#describeStartup() }];
+    if (!health) {
+      const elapsed = formatSeconds(this.#clock.now() - this.#startedAt);
+      return [
+        { name: 'start', failure: `still loading the log and the database after ${elapsed}` },
+      ];
+    }
     const own = health.problems.filter(({ node }) => node === this.#node?.identity.node);
     return ['start', ...READINESS_CHECKS].map((name) => {
       return { name, failure: own.find(({ check }) => check === name)?.message ?? null };
@@ -145,11 +150,6 @@ export class NodeHealth {
       raftmq_ready_check: labelBy('check', checks),
       raftmq_failures_tolerated: health?.failuresTolerated ?? [],
     };
-  }
-
-  #describeStartup(): string {
-    const elapsed = formatSeconds(this.#clock.now() - this.#startedAt);
-    return `still loading the log and the database after ${elapsed}`;
   }
 }
 

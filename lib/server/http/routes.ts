@@ -52,7 +52,7 @@ export function adminRoutes(sources: AdminSources): Routes {
         .metrics()
         .then(formatMetrics)
         .then(
-          (text) => send(response, 200, METRICS_TYPE, text),
+          (text) => send(response, 200, Registry.PROMETHEUS_CONTENT_TYPE, text),
           (error: unknown) => sendJson(response, 500, { error: String(error) }),
         );
     },
@@ -77,8 +77,6 @@ function sendChecks(
   const text = passed && !params.has('verbose') ? 'ok' : lines.join('\n');
   send(response, passed ? 200 : 503, 'text/plain; charset=utf-8', text);
 }
-
-const METRICS_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
 
 /** Formats metrics in the Prometheus text format. */
 export function formatMetrics(metrics: MetricValues): Promise<string> {

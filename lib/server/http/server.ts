@@ -40,9 +40,7 @@ async function listen(address: string, routes: Routes, timeoutMs: number) {
   const timeouts = { requestTimeout: timeoutMs, connectionsCheckingInterval: timeoutMs / 5 };
   // An `import` would also load the `WebSocket` export, and with it undici: 3 MB and about 100 modules.
   const { createServer } = process.getBuiltinModule('node:http');
-  const server = createServer(timeouts, (request, response) => {
-    dispatch(request, response, routes);
-  });
+  const server = createServer(timeouts, (request, response) => dispatch(request, response, routes));
   server.timeout = timeoutMs;
   server.maxConnections = MAX_CONNECTIONS;
   const { hostname, port } = new URL(address);

@@ -33,7 +33,8 @@ export type PeerFindings = {
 
 /** Shares the findings of the handshake and of the health monitor with the rest of the node. */
 export class PeerStatus {
-  #current: PeerFindings = {
+  /** Only `update` may replace it. */
+  current: PeerFindings = {
     conflicts: [],
     awaited: [],
     silent: [],
@@ -41,14 +42,10 @@ export class PeerStatus {
   };
   readonly #listeners = new Set<(findings: PeerFindings) => void>();
 
-  get current(): PeerFindings {
-    return this.#current;
-  }
-
   update(changes: Partial<PeerFindings>): void {
-    const findings = { ...this.#current, ...changes };
-    if (isDeepStrictEqual(findings, this.#current)) return;
-    this.#current = findings;
+    const findings = { ...this.current, ...changes };
+    if (isDeepStrictEqual(findings, this.current)) return;
+    this.current = findings;
     for (const listener of this.#listeners) listener(findings);
   }
 

@@ -50,15 +50,13 @@ export async function scanQueues(
         others.dead += queue.dead;
       }
     }
-    busiest = [...busiest, ...page].sort(compareBacklogs).slice(0, SHOWN_QUEUES_MAX);
+    busiest = [...busiest, ...page]
+      .sort((a, b) => b.age - a.age || countJobs(b) - countJobs(a))
+      .slice(0, SHOWN_QUEUES_MAX);
     const next = found[PAGE_SIZE];
     if (!next) return { count, first, others, busiest };
     from = next.queue;
   }
-}
-
-function compareBacklogs(a: QueueSummary, b: QueueSummary): number {
-  return b.age - a.age || countJobs(b) - countJobs(a);
 }
 
 function countJobs({ ready, running, delayed, dead }: QueueSummary): number {

@@ -52,14 +52,12 @@ export class RecentEvents {
 
   /** All retained events. */
   get backlog(): TimelineUpdate {
-    return toTimelineUpdate(this.#logEvents, this.#messages);
+    return { happenings: this.#logEvents, letters: this.#messages };
   }
 
   drainUnpublished(): TimelineUpdate {
-    return toTimelineUpdate(
-      this.#unpublishedLogEvents.splice(0),
-      this.#unpublishedMessages.splice(0),
-    );
+    const happenings = this.#unpublishedLogEvents.splice(0);
+    return { happenings, letters: this.#unpublishedMessages.splice(0) };
   }
 
   /** Returns a logger that records events here and passes them on to `logger`. */
@@ -71,17 +69,13 @@ export class RecentEvents {
   }
 
   #recordLogEvent(level: LogLevel, event: string, fields: LogFields): void {
-    const publicFields = Object.entries(fields).filter(([name]) => !PRIVATE_FIELDS.has(name));
+    const publicFields = Object.fromEntries(
+      Object.entries(fields).filter(([name]) => !PRIVATE_FIELDS.has(name)),
+    );
     if (level === 'warn' || level === 'error') this.logCountsByLevel[level] += 1;
     if (event === 'database.note' && fields['isDamaged']) this.wasDatabaseDamaged = true;
     this.#lastEventId += 1;
-    const logEvent = [
-      this.#lastEventId,
-      Date.now(),
-      level,
-      event,
-      Object.fromEntries(publicFields),
-    ] as const;
+    const logEvent = [this.#lastEventId, Date.now(), level, event, publicFields] as const;
     this.#unpublishedLogEvents.push(logEvent);
     this.#logEvents.push(logEvent);
     if (this.#logEvents.length > MAX_LOG_EVENTS) this.#evictLogEvent();
@@ -92,13 +86,9 @@ export class RecentEvents {
    * cannot push out the leadership events.
    */
   #evictLogEvent(): void {
-    const counts = new Map<string, number>();
-    for (const [, , , event] of this.#logEvents) counts.set(event, (counts.get(event) ?? 0) + 1);
-    const [[mostFrequent]] = [...counts].sort(([, a], [, b]) => b - a) as [[string, number]];
-    this.#logEvents.splice(
-      this.#logEvents.findIndex(([, , , event]) => event === mostFrequent),
-      1,
-    );
+    const kinds = Map.groupBy(this.#logEvents, ([, , , event]) => event).values();
+    const [oldest] = kinds.reduce((most, kind) => (kind.length > most.length ? kind : most));
+    this.#logEvents.splice(this.#logEvents.indexOf(oldest as LogEvent), 1);
   }
 
   /**
@@ -157,12 +147,4 @@ export class RecentEvents {
     this.#messages.push(record);
     if (this.#messages.length > MAX_MESSAGES) this.#messages.shift();
   }
-}
-
-/** Gives the two lists the field names that they have on the wire. */
-function toTimelineUpdate(
-  logEvents: readonly LogEvent[],
-  messages: readonly TracedMessage[],
-): TimelineUpdate {
-  return { happenings: logEvents, letters: messages };
 }

@@ -8,8 +8,7 @@ import type {
   NoticeObstacle,
   NoticeScan,
 } from '../../storage/queue-hooks.ts';
-import type { Logger } from '../../util/logger.ts';
-import { rateLimited } from '../../util/logger.ts';
+import { type Logger, rateLimited } from '../../util/logger.ts';
 import { HistorySpace } from '../admission/job-history.ts';
 import type { Timer } from '../common/timer.ts';
 import type { RequestContext } from '../requests/responder.ts';

@@ -1,10 +1,5 @@
 import { parseMembershipChanges } from '../../protocol/client/command.ts';
-import {
-  type ErrorReply,
-  errorReply,
-  type Reply,
-  type Request,
-} from '../../protocol/client/request.ts';
+import { type ErrorReply, errorReply, type Request } from '../../protocol/client/request.ts';
 import { readUint } from '../../protocol/msgpack/scan.ts';
 import type { RejectedRequests } from '../../raft/output.ts';
 import type { Index, Member, Millis } from '../../raft/types.ts';
@@ -12,7 +7,7 @@ import { OWN_TRANSFER_ID } from '../context.ts';
 import { isSameEndpoints } from '../peers/address-book.ts';
 import type { OutputSummary } from '../turns/output-summary.ts';
 import { buildMembersReply } from './local-queries.ts';
-import type { PendingRequest } from './pending.ts';
+import type { AnyReply, PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
 /** Longer than a healthy follower lags, and than a client pauses between its attempts. */
@@ -43,13 +38,9 @@ export class AdminRequests {
   /** Submits a transfer or a membership change to the core. This node must be the leader. */
   submit({ internalId: requestId, request, kind }: PendingRequest): void {
     if (kind === 'transfer') {
-      const to = (request as Request).args.get('to');
-      this.#context.submit({
-        kind: 'TransferRequested',
-        requestId,
-        to: (to && readUint(to)) ?? null,
-      });
-      return;
+      const arg = (request as Request).args.get('to');
+      const to = (arg && readUint(arg)) ?? null;
+      return this.#context.submit({ kind: 'TransferRequested', requestId, to });
     }
     const changes = parseMembershipChanges(request as Request);
     if (changes === null || 'ok' in changes) return;
@@ -136,7 +127,7 @@ export class AdminRequests {
     this.#submittedChanges.clear();
   }
 
-  #settle(requestId: number, reply: Reply | ErrorReply): void {
+  #settle(requestId: number, reply: AnyReply): void {
     const pending = this.#context.pending.find(requestId);
     if (pending) this.#context.responder.reply(pending, reply);
   }

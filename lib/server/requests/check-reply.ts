@@ -21,14 +21,12 @@ export function toSendableReply(
       'the state machine returned a field named `id`, which is reserved for the request ID; rename it',
     );
   }
-  return reply.ok ? reply : { ...reply, ...completeError(reply) };
-}
-
-/** Fills in the fields without which the client library would ignore an error reply. */
-function completeError({
-  code = 'FAILED',
-  message = 'the state machine returned an error without a message',
-  outcome = 'unknown',
-}: Partial<ErrorReply>): Pick<ErrorReply, 'code' | 'message' | 'outcome'> {
-  return { code, message, outcome };
+  if (reply.ok) return reply;
+  // The client library would ignore an error reply without these fields.
+  const {
+    code = 'FAILED',
+    message = 'the state machine returned an error without a message',
+    outcome = 'unknown',
+  } = reply;
+  return { ...reply, code, message, outcome };
 }

@@ -90,8 +90,9 @@ export class ConsistencyCheck {
       this.#outstanding.delete(internalId);
       const decoded = decodeReply(frame);
       if (typeof decoded !== 'object' || !decoded.reply.ok) continue;
-      const digests = readDigests(decoded.reply);
-      if (!digests) continue;
+      const listed = decoded.reply['machineDigests'] ?? decoded.reply['digests'];
+      if (!Array.isArray(listed)) continue;
+      const digests = listed.filter(isDigest);
       this.#compare(from, digests);
       if (isWitness(decoded.reply)) this.#reports.set(from, toStateSums(digests));
       this.#enforce(this.#judge());
@@ -171,10 +172,4 @@ function isWitness(reply: Reply): boolean {
 /** A machine's `sum` also covers results, which a reworded `Rejection` changes without any harm. */
 function toStateSums(digests: readonly (StateDigest & Partial<MachineDigest>)[]): StateSums {
   return new Map(digests.map(({ index, sum, stateSum }) => [index, stateSum ?? sum]));
-}
-
-/** Returns the digests in such a reply, or null if it is malformed. */
-function readDigests(reply: Reply): readonly StateDigest[] | null {
-  const digests = reply['machineDigests'] ?? reply['digests'];
-  return Array.isArray(digests) ? digests.filter(isDigest) : null;
 }

@@ -32,16 +32,12 @@ export function handleLocalQuery(
   // A custom state machine may define its own operation with one of these names.
   const isCustomOperation =
     op === 'digest' ? !stateMachine.digests : op === 'page' && stateMachine.route(op) !== null;
-  if (!isLocalQuery(op) || isCustomOperation) return null;
+  if (findOperation(op)?.kind !== 'local' || isCustomOperation) return null;
   if (!status) return errorReply('NOT_READY', 'this node is still starting; retry shortly');
-  return HANDLERS[op](context, status, principal);
+  return HANDLERS[op as LocalQuery](context, status, principal);
 }
 
 type LocalQuery = OperationsWith<{ kind: 'local' }>;
-
-function isLocalQuery(op: string): op is LocalQuery {
-  return findOperation(op)?.kind === 'local';
-}
 
 const HANDLERS: {
   readonly [Name in LocalQuery]: (

@@ -201,12 +201,11 @@ export class ReplyBuffer {
    */
   send(node: NodeId, frames: readonly Uint8Array[]): void {
     if (this.#context.network.toPeer(node, frames)) return;
-    const queue = this.#retryQueues.get(node) ?? [];
+    const queue = this.#retryQueues.getOrInsert(node, []);
     const hasRoom =
       queue.length < RETRY_QUEUE_MAX &&
       queue.flat().reduce((bytes, { length }) => bytes + length, 0) < NODE_BYTES_MAX;
     if (hasRoom) queue.push(frames);
     else this.#logger.warn('reply.undelivered', { reason: 'peer', peer: node });
-    this.#retryQueues.set(node, queue);
   }
 }

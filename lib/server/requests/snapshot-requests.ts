@@ -1,15 +1,9 @@
-import {
-  type ErrorReply,
-  errorReply,
-  type Reply,
-  type Request,
-} from '../../protocol/client/request.ts';
+import { errorReply, type Request } from '../../protocol/client/request.ts';
 import { readString, readUint } from '../../protocol/msgpack/scan.ts';
-import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Index } from '../../raft/types.ts';
 import { encodeDescription } from '../../storage/snapshot/format.ts';
 import type { SnapshotService } from '../snapshots/manager.ts';
-import type { PendingRequest } from './pending.ts';
+import type { AnyReply, PendingRequest } from './pending.ts';
 import type { RequestContext } from './responder.ts';
 
 /**
@@ -41,7 +35,7 @@ export class SnapshotRequests {
     if (!snapshotter) responder.reply(pending, SNAPSHOTS_UNSUPPORTED);
     else if (step === 'sync') this.#requestReadIndex(pending);
     else {
-      const send = (reply: Reply | ErrorReply): void => {
+      const send = (reply: AnyReply): void => {
         responder.reply(pending, reply);
         replies.flush();
       };
@@ -68,7 +62,7 @@ export class SnapshotRequests {
     step: string | null,
     request: Request,
     snapshots: SnapshotService,
-  ): Promise<Reply | ErrorReply> {
+  ): Promise<AnyReply> {
     if (step === 'read') return readRange(request, snapshots);
     if (step !== null && step !== 'open') return UNKNOWN_STEP;
     const { stateMachine, identity } = this.#context;
@@ -93,7 +87,10 @@ export class SnapshotRequests {
       );
     }
     const { index, bytes } = snapshot;
-    return { ok: true, index, bytes, ...(step === 'open' && describe(identity.cluster, snapshot)) };
+    if (step === null) return { ok: true, index, bytes };
+    // A client needs these fields to write and verify the trailer of a snapshot file.
+    const description = encodeDescription(identity.cluster, snapshot).toString();
+    return { ok: true, index, bytes, checksum: snapshot.checksum, description };
   }
 }
 
@@ -103,18 +100,7 @@ function parseStep({ args }: Request): string | null {
   return step === undefined ? null : (readString(step) ?? '');
 }
 
-/** Returns the fields that a client needs to write and verify the trailer of a snapshot file. */
-function describe(cluster: string, snapshot: Snapshot) {
-  return {
-    checksum: snapshot.checksum,
-    description: encodeDescription(cluster, snapshot).toString(),
-  };
-}
-
-async function readRange(
-  { args }: Request,
-  snapshots: SnapshotService,
-): Promise<Reply | ErrorReply> {
+async function readRange({ args }: Request, snapshots: SnapshotService): Promise<AnyReply> {
   const readArgument = (name: string): number | null => {
     const raw = args.get(name);
     return raw ? readUint(raw) : null;

@@ -42,13 +42,12 @@ export class SnapshotDownloads {
     if (this.#isStopped) return;
     const { store, clock } = this.#context;
     const key = keyOf(snapshot);
-    const pinned = this.#pinned.get(key) ?? {
+    const pinned = this.#pinned.getOrInsertComputed(key, () => ({
       snapshot,
       unpin: store.pin(snapshot),
       idleTimer: new Timer(clock, () => this.#release(key)),
       downloads: 0,
-    };
-    this.#pinned.set(key, pinned);
+    }));
     pinned.downloads += 1;
     pinned.idleTimer.start(DOWNLOAD_IDLE_MS);
   }
@@ -80,7 +79,7 @@ export class SnapshotDownloads {
     const bytes =
       offset < snapshot.bytes ? await store.read(snapshot, offset, length) : new Uint8Array(0);
     const isComplete = bytes !== null && offset + bytes.length >= snapshot.bytes;
-    if (isComplete) raftMetrics?.onBackup(clock.wall());
+    if (isComplete && raftMetrics) raftMetrics.backupAt = clock.wall();
     if (isComplete || bytes === null) pinned.downloads -= 1;
     if (pinned.downloads === 0) this.#release(key);
     return bytes;

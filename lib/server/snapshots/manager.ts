@@ -1,6 +1,6 @@
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import { peersOf } from '../../raft/membership/quorum.ts';
-import type { Output, SnapshotAction } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { RaftState } from '../../raft/state/state.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Millis, NodeId } from '../../raft/types.ts';
@@ -8,7 +8,7 @@ import type { SnapshotContext } from './context.ts';
 import { SnapshotDownloads, type SnapshotRange } from './downloads.ts';
 import { SnapshotReceiver } from './receiver.ts';
 import { refreshSnapshot } from './refresh.ts';
-import { SnapshotSender } from './sender.ts';
+import { type SendAction, SnapshotSender } from './sender.ts';
 import { Snapshotter } from './snapshotter.ts';
 
 /** `RetentionWarning` is repeated at this interval for as long as its cause lasts. */
@@ -65,7 +65,10 @@ export class SnapshotManager {
 
   /** Starts outgoing transfers, and passes followers' replies to them. */
   onNotices({ snapshotActions, state }: Output): void {
-    for (const action of snapshotActions) this.#perform(action, state);
+    for (const action of snapshotActions) {
+      if (action.kind === 'reply') this.#senders.get(action.from)?.onReply(action.message);
+      if (action.kind === 'send') this.#startSender(action, state.settings.electionMsMin);
+    }
   }
 
   stop(): void {
@@ -82,16 +85,13 @@ export class SnapshotManager {
     }
   }
 
-  #perform(action: SnapshotAction, state: Output['state']): void {
-    if (action.kind === 'reply') this.#senders.get(action.from)?.onReply(action.message);
-    if (action.kind !== 'send') return;
+  #startSender(action: SendAction, electionMsMin: Millis): void {
     const { to, snapshot } = action;
     // Under heavy load, the log can be long again by the time that a snapshot is complete.
     const refresh = this.#senders.get(to)?.hasRefreshed
       ? null
       : () => refreshSnapshot(this.#context, this.snapshotter, snapshot);
     this.#stopSender(to);
-    const { electionMsMin } = state.settings;
     this.#senders.set(to, new SnapshotSender(action, this.#context, electionMsMin, refresh));
   }
 

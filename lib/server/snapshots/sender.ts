@@ -5,7 +5,7 @@ import { Timer } from '../common/timer.ts';
 import type { OutgoingSnapshot } from '../observability/snapshot-transfers.ts';
 import { type SnapshotContext, sendToPeer } from './context.ts';
 import { ReplyDelay } from './reply-delay.ts';
-import { ChunkWindow } from './send-window.ts';
+import { ChunkWindow, type WindowSample } from './send-window.ts';
 
 /** The sender probes if the follower has not replied for this long, or longer on a slow link. */
 const PROBE_MS_MIN = 500;
@@ -23,10 +23,8 @@ export type SendAction = SnapshotAction & { readonly kind: 'send' };
 /** Asks for a newer snapshot than the one that is about to be sent. See `refreshSnapshot`. */
 export type Refresh = () => Promise<unknown> | null;
 
-type SentChunk = {
+type SentChunk = Pick<WindowSample, 'chunkBytes' | 'inflightBytes'> & {
   readonly end: number;
-  readonly chunkBytes: number;
-  readonly inflightBytes: number;
   /** Null for a chunk that was sent before, because a reply could be to either copy. */
   readonly sentAt: Millis | null;
 };

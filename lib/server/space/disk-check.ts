@@ -122,10 +122,7 @@ export class DiskCheck {
   reject(limits: SpaceLimits, demand: Demand): ErrorReply {
     this.#rejectedAt = this.#context.clock.now();
     const node = findObstacle(limits, (report) => fits(report, demand));
-    return node === null ? RECLAIMING : this.#rejectFor(limits, node, demand);
-  }
-
-  #rejectFor(limits: SpaceLimits, node: NodeId, demand: Demand): ErrorReply {
+    if (node === null) return RECLAIMING;
     const { clock, stateMachine, isFlushing, transferTo } = this.#context;
     const { managedStorage: storage } = stateMachine;
     const report = limits.reports.get(node) as SpaceReport;

@@ -107,7 +107,7 @@ export class SpaceGuard {
     const { session, seq, frame } = request;
     const { stateMachine, clock, refresh, onRejected } = this.#context;
     refresh(clock.now());
-    const needsDryRun = this.#needsDryRun(request);
+    const needsDryRun = this.#canDryRun && amplifies(request, this.#hasAmpleSpace ? 'high' : 'low');
     if (needsDryRun && this.#admitExpires(request)) return null;
     const cost = needsDryRun ? this.#dryRuns.project(request) : undefined;
     if (cost === null) return DRY_RUN_DEFERRED;
@@ -166,10 +166,6 @@ export class SpaceGuard {
 
   get #canDryRun(): boolean {
     return this.#context.stateMachine.managedStorage?.accounting !== undefined;
-  }
-
-  #needsDryRun(request: Request): boolean {
-    return this.#canDryRun && amplifies(request, this.#hasAmpleSpace ? 'high' : 'low');
   }
 
   /**

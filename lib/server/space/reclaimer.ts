@@ -5,7 +5,7 @@ import { CHECK_MS, RETRY_MS } from '../../storage/space/intervals.ts';
 import { HEADROOM_BYTES, isNoSpaceError } from '../../storage/space/volume.ts';
 import { SerialQueue } from '../../util/serial-queue.ts';
 import type { ServiceContext } from '../context.ts';
-import { type Budget, COPY_HEADROOM_BYTES, type Gains, measureData } from '../disk/budget.ts';
+import { type Budget, COPY_HEADROOM_BYTES, measureData } from '../disk/budget.ts';
 import type { DiskUsage, NodeSpace } from '../disk/node-space.ts';
 import type { Snapshotter } from '../snapshots/snapshotter.ts';
 
@@ -226,13 +226,10 @@ export class Reclaimer {
     await snapshotter?.discardRetained();
     await ignoreFullDisk(this.#flush());
     const { gains, canCopy } = measureBudget();
-    const steps: Record<keyof Gains, () => Promise<unknown>> = {
-      defragment: () => this.#defragmentFile(),
-      snapshot: () => this.#takeSnapshot(),
-    };
     const names = (['defragment', 'snapshot'] as const).filter((it) => canCopy && gains[it] > 0);
     for (const name of names.toSorted((a, b) => gains[b] - gains[a])) {
-      if (await ignoreFullDisk(steps[name]())) return;
+      const step = name === 'defragment' ? this.#defragmentFile() : this.#takeSnapshot();
+      if (await ignoreFullDisk<unknown>(step)) return;
     }
   }
 
@@ -281,18 +278,14 @@ export class Reclaimer {
 
   /** Waits until the log has stopped shrinking, because it is compacted in the background. */
   async #awaitCompaction(): Promise<void> {
-    const { space, snapshotter } = this.#context;
+    const { clock, space, snapshotter } = this.#context;
     // If nothing was applied since the newest snapshot, no new one has shortened the log.
     await snapshotter?.discardRetained();
     let [bytes, previousBytes] = [space.measure().log, Number.POSITIVE_INFINITY];
     while (bytes < previousBytes) {
-      await this.#sleep(CHECK_MS.busy);
+      await new Promise<void>((resolve) => clock.after(CHECK_MS.busy, resolve));
       [previousBytes, bytes] = [bytes, space.measure().log];
     }
-  }
-
-  #sleep(ms: Millis): Promise<void> {
-    return new Promise((resolve) => this.#context.clock.after(ms, resolve));
   }
 
   async #defragmentFile(): Promise<DefragResult | null> {

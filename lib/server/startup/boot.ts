@@ -16,13 +16,13 @@ import { isNoSpaceError, leavingSpace, Volume } from '../../storage/space/volume
 import type { RecoverableStateMachine } from '../../storage/state-machine.ts';
 import type { AllocationListener } from '../../storage/wal/reserve.ts';
 import { RESERVE_FILE } from '../../storage/wal/segment.ts';
+import type { LinkEnds } from '../../transport/private/pipe.ts';
 import { formatBytes } from '../../util/bytes.ts';
 import { StorageError } from '../../util/errors.ts';
 import type { Logger } from '../../util/logger.ts';
 import { realClock } from '../common/clock.ts';
 import type { RaftContext } from '../context.ts';
-import type { NodeSpace } from '../disk/node-space.ts';
-import { createNodeSpace } from '../disk/node-space.ts';
+import { createNodeSpace, type NodeSpace } from '../disk/node-space.ts';
 import { SnapshotTransfers } from '../observability/snapshot-transfers.ts';
 import { computeRetentionIndex, findMinRetentionIndex } from '../snapshots/retention.ts';
 import { findMember } from './join-options.ts';
@@ -34,8 +34,6 @@ import type { OpenStateMachine } from './open-state-machine.ts';
  * slightly behind; others are served from disk. Filling the whole entry cache would slow startup.
  */
 const TAIL_BYTES_MAX = 4 << 20;
-
-import type { LinkEnds } from '../../transport/private/pipe.ts';
 
 /** The inputs from which a node is assembled, in either runtime. */
 export type NodeSetup = {
@@ -83,9 +81,8 @@ export async function recoverFiles(
 
 /** A node that has no database yet must not fill its disk with one that cannot fit. */
 function checkSpaceForDatabase(path: string): void {
-  const { free, log, database, newestSnapshot } = createNodeSpace(path, {
-    quotaBytes: 0,
-  }).measure();
+  const space = createNodeSpace(path, { quotaBytes: 0 });
+  const { free, log, database, newestSnapshot } = space.measure();
   // Recovery may free parts of the log.
   if (database > 0 || newestSnapshot <= free + log) return;
   throw new StorageError(

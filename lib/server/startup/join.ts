@@ -222,7 +222,10 @@ export async function becomeMember(context: JoinContext, node: JoiningNode): Pro
   const onStopped = (): void => stopped.abort();
   node.closed.then(onStopped, onStopped);
   const first = node.status();
-  let isMember = first !== null && wasAddedBefore(id, node, first);
+  // A restarted node need not ask again once its addition is committed. If a later leader has discarded
+  // the entry that added it, that leader never contacts the node, so the entry stays in its log.
+  let isMember =
+    first !== null && !node.isJoining && isAdditionCommitted(first, id, node.incarnation);
   if (isMember) progress.addedAt = 0;
   const wasVoter = isLocalVoter();
   let wasAdded = false;
@@ -253,14 +256,6 @@ export async function becomeMember(context: JoinContext, node: JoiningNode): Pro
     await sleep(RETRY_DELAY_MS, undefined, { signal }).catch(() => {});
   }
   if (!signal.aborted && !wasVoter) logger.info('join.promoted');
-}
-
-/**
- * Returns true if a restarted node need not ask to be added. If a later leader has discarded the
- * entry that added it, that leader never contacts the node, so the entry stays in its log.
- */
-function wasAddedBefore(id: NodeId, node: JoiningNode, status: RaftStatus): boolean {
-  return !node.isJoining && isAdditionCommitted(status, id, node.incarnation);
 }
 
 /**

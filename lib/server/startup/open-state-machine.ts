@@ -32,17 +32,14 @@ export type OpenStateMachine = (
 export function createDatabaseOpener(config: Config, logBase: number): OpenStateMachine {
   const limits = computeDatabaseLimits(config);
   return async (directory, lastLogIndex, logger) => {
-    const space = {
-      volume: new Volume(dirname(directory)),
-      countsStoredBytes: config.db.quotaBytes > 0,
-      memtableBytes: config.db.memtableBytes || memorySettings()['db.memtableBytes'],
-    };
     const snapshots = readOnlyDisk(nodePaths(dirname(directory)).snapshotsPath);
     const { machine, notes, isDamaged } = await openDatabase({
       directory,
       lastLogIndex,
       limits,
-      ...space,
+      volume: new Volume(dirname(directory)),
+      countsStoredBytes: config.db.quotaBytes > 0,
+      memtableBytes: config.db.memtableBytes || memorySettings()['db.memtableBytes'],
       findSnapshotError: () => findSnapshotError(snapshots, config.cluster, logBase),
     });
     for (const note of notes) logger.warn('database.note', { note, isDamaged });

@@ -19,24 +19,20 @@ export class IdleDetector {
   readonly #subscribers: Subscribers | undefined;
   #status: RaftStatus | null = null;
   #changedAt: Millis = 0;
-  #isIdle = false;
+  /** The result for the latest turn. */
+  isIdle = false;
   #onWake = (): void => {};
 
   constructor(subscribers: Subscribers | undefined) {
     this.#subscribers = subscribers;
   }
 
-  /** The result for the latest turn. */
-  get isIdle(): boolean {
-    return this.#isIdle;
-  }
-
   /** The caller must pass the output of every turn. */
   isIdleAfter(output: Output): boolean {
-    const wasIdle = this.#isIdle;
-    this.#isIdle = this.#judge(output);
-    if (wasIdle && !this.#isIdle) this.#onWake();
-    return this.#isIdle;
+    const wasIdle = this.isIdle;
+    this.isIdle = this.#judge(output);
+    if (wasIdle && !this.isIdle) this.#onWake();
+    return this.isIdle;
   }
 
   /** Sets the function that is called for the first turn after which the node is no longer idle. */

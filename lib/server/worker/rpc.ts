@@ -34,9 +34,7 @@ type RpcRequest = {
   readonly hasCallback?: boolean;
 };
 
-type PendingCall = {
-  readonly resolve: (value: unknown) => void;
-  readonly reject: (reason: unknown) => void;
+type PendingCall = PromiseWithResolvers<unknown> & {
   /** The call's argument, which is kept in case it is a callback. */
   readonly argument: unknown;
 };
@@ -67,14 +65,13 @@ export class RpcChannel<Remote extends RpcMethods> extends WorkerChannel<RpcMess
   #call(name: string | number, payload: unknown): Promise<unknown> {
     this.#lastId += 1;
     const id = this.#lastId;
-    const response = new Promise((resolve, reject) => {
-      if (this.#closed) reject(this.#closed.reason);
-      else this.#pendingCalls.set(id, { resolve, reject, argument: payload });
-    });
+    const response = Promise.withResolvers<unknown>();
+    if (this.#closed) response.reject(this.#closed.reason);
+    else this.#pendingCalls.set(id, { ...response, argument: payload });
     const hasCallback = typeof payload === 'function';
     const request: RpcRequest = hasCallback ? { name, id, hasCallback } : { name, payload, id };
     this.send(request as RpcMessage<Remote>);
-    return response;
+    return response.promise;
   }
 
   /** Rejects all pending and future calls with `reason`, because the remote side is gone. */

@@ -63,15 +63,9 @@ export class KeyReader {
   async #readKey(key: string): Promise<KeyDetails> {
     const result = await this.#client.get(key, LOCAL_READ);
     if (!result.found) return { key, found: false };
-    const { value, rev, created, version } = result;
-    return {
-      key,
-      found: true,
-      value: formatPreview(value, MAX_VALUE_LENGTH),
-      rev,
-      created,
-      version,
-    };
+    const { rev, created, version } = result;
+    const value = formatPreview(result.value, MAX_VALUE_LENGTH);
+    return { key, found: true, value, rev, created, version };
   }
 
   /** Returns the versions of a key, as far back as the change log retains them. */
@@ -79,14 +73,10 @@ export class KeyReader {
     let { versions, upTo } = this.#versionCache.get(key) ?? { versions: [], upTo: 0 };
     for (let page = 0, more = true; more && page < MAX_CHANGE_PAGES; page += 1) {
       const next = await this.#readChanges(key, upTo);
-      const changes = next.changes.filter((change) => change.key === key);
-      const newVersions = changes.map((change): KeyVersion => {
-        return [
-          change.rev,
-          'value' in change ? formatPreview(change.value, MAX_PREVIEW_LENGTH) : null,
-        ];
-      });
-      versions = [...versions, ...newVersions].slice(-MAX_VERSIONS);
+      for (const change of next.changes.filter((it) => it.key === key)) {
+        const preview = 'value' in change ? formatPreview(change.value, MAX_PREVIEW_LENGTH) : null;
+        versions = [...versions.slice(1 - MAX_VERSIONS), [change.rev, preview]];
+      }
       more = next.more;
       upTo = more ? (next.changes.at(-1)?.rev ?? upTo) : next.at;
     }

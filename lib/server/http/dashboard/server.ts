@@ -8,7 +8,6 @@ import type {
   CommandTarget,
   DashboardMessage,
   NodeReport,
-  QueueListing,
   QueueRow,
   TimelineUpdate,
 } from '../../../protocol/dashboard-events.ts';
@@ -21,7 +20,6 @@ import { toLocalEndpoint } from '../../../util/endpoint.ts';
 import { DashboardLogins } from '../../access/dashboard-auth.ts';
 import type { KeyringWatcher } from '../../access/keyring-watcher.ts';
 import type { RaftContext } from '../../context.ts';
-import type { QueueReader } from '../../observability/queue-scan.ts';
 import type { Reporter } from '../../observability/reporter.ts';
 import { sendJson } from '../server.ts';
 import { ReportCollector } from './collector.ts';
@@ -50,7 +48,7 @@ const MAX_BUFFERED_BYTES = 8 << 20;
  *
  *     Reporter of each node ──PUB page.*──► ReportCollector ──server-sent events──► browsers
  *     client port of this node ───────────► KeyReader, readJobs ──replies─────────► browsers
- *     database of this node ──────────────► QueueFeed ────────server-sent events──► browsers
+ *     database of this node ──────────────► readQueues ───────server-sent events──► browsers
  */
 export class DashboardServer {
   readonly #context: RaftContext;
@@ -60,7 +58,7 @@ export class DashboardServer {
   readonly #clientOptions: ClientOptions;
   readonly #target: CommandTarget;
   readonly #ownEventsEndpoint: string;
-  readonly #queueFeed: QueueFeed | undefined;
+  readonly #queuePoll = { startedAt: Number.NEGATIVE_INFINITY, isReading: false, wasEmpty: true };
   /** The open event streams and their access levels. */
   readonly #browsers = new Map<ServerResponse, AccessLevel>();
   /** Events that are waiting to be sent to all browsers. */
@@ -74,15 +72,13 @@ export class DashboardServer {
   } | null = null;
 
   constructor(context: RaftContext, { access, data, listen }: Config, keys: KeyringWatcher | null) {
-    const { identity, endpoints, dashboardAuth: auth, reporter, readQueues } = context;
+    const { identity, endpoints, dashboardAuth: auth, reporter } = context;
     assert(
       auth !== undefined && reporter !== undefined,
       'the dashboard requires an HTTP address and a reporter',
     );
     this.#context = context;
     this.#reporter = reporter;
-    this.#queueFeed =
-      readQueues && new QueueFeed(readQueues, (listing) => this.#sendQueues(listing));
     this.#ownEventsEndpoint = toLocalEndpoint(endpoints.events, listen.host);
     this.#logins = new DashboardLogins(auth, data, keys);
     const needsData = keys?.hasOnlyOwnKey ?? false;
@@ -197,10 +193,10 @@ export class DashboardServer {
 
   #start(): void {
     if (this.#active) return this.#active.collector.requestBacklogs();
-    const collector = new ReportCollector(
-      new ClientAuth({ secret: this.#clientOptions.secret }),
-      (event) => this.#broadcast(event),
-    );
+    const auth = new ClientAuth({ secret: this.#clientOptions.secret });
+    const collector = new ReportCollector(auth, (event) => {
+      if (this.#pending.push(event) === 1) setTimeout(() => this.#flush(), BATCH_DELAY_MS).unref();
+    });
     const timer = setInterval(() => this.#onTimer(), CHECK_INTERVAL_MS).unref();
     // This may be Raft's thread, so values stay encoded, and only their previews are decoded.
     const options = { follow: false, session: false, rawValues: true };
@@ -225,10 +221,6 @@ export class DashboardServer {
     await active.client.close();
   }
 
-  #broadcast(event: DecodedEvent): void {
-    if (this.#pending.push(event) === 1) setTimeout(() => this.#flush(), BATCH_DELAY_MS).unref();
-  }
-
   #flush(): void {
     const events = this.#pending.splice(0);
     const texts: Partial<Record<AccessLevel, string>> = {};
@@ -238,9 +230,23 @@ export class DashboardServer {
     }
   }
 
-  /** Queue names are user data, so they need the same access as keys. */
-  #sendQueues(queues: QueueListing): void {
-    const text = formatEvent({ queues });
+  /**
+   * Reads the queues at most once per second, however many browsers are connected. It sends nothing while
+   * they cannot be read, so the browsers keep the last listing.
+   */
+  async #pollQueues(): Promise<void> {
+    const { readQueues, clock } = this.#context;
+    const poll = this.#queuePoll;
+    if (!readQueues || poll.isReading || clock.now() - poll.startedAt < QUEUES_INTERVAL_MS) return;
+    poll.startedAt = clock.now();
+    poll.isReading = true;
+    const overview = await readQueues();
+    poll.isReading = false;
+    if (overview === null || (overview.count === 0 && poll.wasEmpty)) return;
+    const { count, busiest } = overview;
+    poll.wasEmpty = count === 0;
+    const text = formatEvent({ queues: { count, rows: busiest.map(toQueueRow) } });
+    // Queue names are user data, so they need the same access as keys.
     for (const [response, level] of this.#browsers) {
       if (level === 'keys') writeOrDisconnect(response, text);
     }
@@ -254,8 +260,7 @@ export class DashboardServer {
       // Send a comment as a keep-alive, because the browser treats silence as a node failure.
       else response.write(':\n\n');
     }
-    if ([...this.#browsers.values()].includes('keys'))
-      void this.#queueFeed?.poll(this.#context.clock.now());
+    if ([...this.#browsers.values()].includes('keys')) void this.#pollQueues();
   }
 }
 
@@ -280,35 +285,6 @@ function writeOrDisconnect(response: ServerResponse, text: string): void {
 
 function formatEvent(message: DashboardMessage): string {
   return `data: ${toJson(message)}\n\n`;
-}
-
-/**
- * Reads the queues at most once per second, however many browsers are connected. It reports nothing while
- * they cannot be read, so the browsers keep the last listing.
- */
-class QueueFeed {
-  readonly #read: QueueReader;
-  readonly #onListing: (listing: QueueListing) => void;
-  #readAt = Number.NEGATIVE_INFINITY;
-  #isReading = false;
-  #wasEmpty = true;
-
-  constructor(read: QueueReader, onListing: (listing: QueueListing) => void) {
-    this.#read = read;
-    this.#onListing = onListing;
-  }
-
-  /** The caller must call this periodically while a browser may see the queues. */
-  async poll(now: number): Promise<void> {
-    if (this.#isReading || now - this.#readAt < QUEUES_INTERVAL_MS) return;
-    this.#readAt = now;
-    this.#isReading = true;
-    const overview = await this.#read();
-    this.#isReading = false;
-    if (overview === null || (overview.count === 0 && this.#wasEmpty)) return;
-    this.#wasEmpty = overview.count === 0;
-    this.#onListing({ count: overview.count, rows: overview.busiest.map(toQueueRow) });
-  }
 }
 
 function toQueueRow(summary: QueueSummary): QueueRow {

@@ -9,8 +9,6 @@ import { Histogram, labelBy, type MetricValues } from '../../../util/metrics.ts'
 import type { StatusChange } from '../../turns/status-change.ts';
 import type { SnapshotEvent } from '../snapshot-events.ts';
 
-type SnapshotEventKind = SnapshotEvent['kind'];
-
 /** Raft metrics since the node started. They are updated at most once per turn. */
 export class RaftMetrics {
   /** The number of times that this node has seen a different leader, including itself. */
@@ -20,7 +18,7 @@ export class RaftMetrics {
   readonly syncs = new Histogram();
   /** On the leader, the time from appending an entry to committing it. */
   readonly commits = new Histogram();
-  readonly snapshots: Record<SnapshotEventKind, number> = {
+  readonly snapshots: Record<SnapshotEvent['kind'], number> = {
     taken: 0,
     failed: 0,
     received: 0,
@@ -56,10 +54,6 @@ export class RaftMetrics {
     this.snapshots[kind] += 1;
   }
 
-  onBackup(wallMs: number): void {
-    this.backupAt = wallMs;
-  }
-
   onLink({ peer, up }: LinkEvent): void {
     const breaks = this.links.get(peer)?.breaks ?? 0;
     this.links.set(peer, { up, breaks: up ? breaks : breaks + 1 });
@@ -71,11 +65,8 @@ export class RaftMetrics {
     let from = this.#timed.commit;
     if (last > this.#timed.last) this.#uncommitted.push({ last, at: now });
     this.#timed = { last, commit };
-    for (
-      let batch = this.#uncommitted[0];
-      batch && batch.last <= commit;
-      batch = this.#uncommitted[0]
-    ) {
+    while (this.#uncommitted[0] && this.#uncommitted[0].last <= commit) {
+      const batch = this.#uncommitted[0];
       this.commits.add(now - batch.at, Math.max(0, batch.last - from));
       from = batch.last;
       this.#uncommitted.shift();
@@ -103,9 +94,7 @@ export function collectRaftMetrics(metrics: RaftMetrics, now: Millis): MetricVal
 function stateMetrics(state: RaftState, now: Millis): MetricValues {
   const { configuration, role, log } = state;
   const followers = role.name === 'leader' ? [...role.progress] : [];
-  const sinceContact = new Map(
-    followers.map(([id, { lastContactAt }]) => [id, (now - lastContactAt) / 1000]),
-  );
+  const sinceContact = followers.map(([id, it]) => [id, (now - it.lastContactAt) / 1000] as const);
   return {
     raftmq_cluster_version: enabledVersion(configuration),
     raftmq_voters: configuration.voters.length,

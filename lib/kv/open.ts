@@ -80,8 +80,10 @@ export async function openDatabase(options: DatabaseOptions): Promise<OpenedData
     stateMachine = await file.open();
   }
   const machine = new SnapshottableKvStateMachine(stateMachine, file);
-  await throwIfAheadOfLog(machine, options);
-  return { machine, notes, isDamaged };
+  const error = checkAheadOfLog(directory, machine.applied, options.lastLogIndex);
+  if (error === null) return { machine, notes, isDamaged };
+  await machine.close();
+  throw error;
 }
 
 /** Returns an error unless the snapshots and the log, which recovery has verified, can replace the file. */
@@ -175,16 +177,6 @@ function unreadableMarkerReason(error: unknown): string {
 
 function systemCode({ cause }: StorageError): string | undefined {
   return (cause as NodeJS.ErrnoException | undefined)?.code;
-}
-
-async function throwIfAheadOfLog(
-  stateMachine: SnapshottableKvStateMachine,
-  options: DatabaseOptions,
-): Promise<void> {
-  const error = checkAheadOfLog(options.directory, stateMachine.applied, options.lastLogIndex);
-  if (error === null) return;
-  await stateMachine.close();
-  throw error;
 }
 
 /**

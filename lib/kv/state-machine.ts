@@ -89,10 +89,15 @@ export type KvLimits = {
  * All tables change in one transaction per batch of entries, so they are always consistent.
  *
  * @param tables Owned by the state machine, which closes them when it is closed.
+ * @param countedKeys A wrapper of the table `keys`, through which all writes to it must pass.
  * @throws {StorageError} CORRUPT if the tables do not hold a valid state.
  */
-export function openKvStateMachine(tables: Tables, limits: KvLimits): KvStateMachine {
-  const keys = tables.open('keys', KEY_DRAFT_MERGER);
+export function openKvStateMachine(
+  tables: Tables,
+  limits: KvLimits,
+  countedKeys: Table | null = null,
+): KvStateMachine {
+  const keys = countedKeys ?? tables.open('keys', KEY_DRAFT_MERGER);
   const meta = tables.open('meta');
   const hasKeys = (): boolean => {
     const [first] = keys.keys(null, null);

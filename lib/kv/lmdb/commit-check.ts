@@ -1,4 +1,4 @@
-import { closeSync, fstatSync, openSync, writeSync } from 'node:fs';
+import { fstatSync, writeSync } from 'node:fs';
 import {
   estimateCommit,
   type FreeSpace,
@@ -6,7 +6,7 @@ import {
   noSpaceError,
 } from '../../storage/space/volume.ts';
 import { attempt } from '../../util/attempt.ts';
-import { readInto, readMetaPage } from './file-checks.ts';
+import { openDescriptor, readAt, readMetaPage } from './file-checks.ts';
 import {
   freeRuns,
   freeTree,
@@ -92,29 +92,21 @@ export class CommitCheck {
 
 /** Returns the lengths of the runs of pages that a commit can use. The last is the end of the file. */
 function measureRoom(path: string, meta: Buffer, freeBytes: number): number[] {
-  const fd = openSync(path, 'r');
-  try {
-    const { root, depth } = freeTree(meta);
-    const runs = root === null ? [] : [...readFreeRuns(fd, meta, root, depth)];
-    const lengths: number[] = [];
-    let end = 0;
-    for (const { first, count } of runs.sort((a, b) => a.first - b.first)) {
-      lengths.push(count + (first === end ? (lengths.pop() ?? 0) : 0));
-      end = first + count;
-    }
-    const atEnd = Math.floor((fstatSync(fd).size + freeBytes) / meta.length) - pageCountOf(meta);
-    return [...lengths.sort((a, b) => a - b), Math.max(0, atEnd)];
-  } finally {
-    closeSync(fd);
+  using file = openDescriptor(path, 'r');
+  const { root, depth } = freeTree(meta);
+  const runs = root === null ? [] : [...readFreeRuns(file.fd, meta, root, depth)];
+  const lengths: number[] = [];
+  let end = 0;
+  for (const { first, count } of runs.sort((a, b) => a.first - b.first)) {
+    lengths.push(count + (first === end ? (lengths.pop() ?? 0) : 0));
+    end = first + count;
   }
+  const atEnd = Math.floor((fstatSync(file.fd).size + freeBytes) / meta.length) - pageCountOf(meta);
+  return [...lengths.sort((a, b) => a - b), Math.max(0, atEnd)];
 }
 
 function* readFreeRuns(fd: number, meta: Buffer, page: number, depth: number): Iterable<PageRun> {
-  const read = (first: number, bytes: number): Buffer => {
-    const buffer = Buffer.alloc(bytes);
-    readInto(fd, buffer, first * meta.length);
-    return buffer;
-  };
+  const read = (first: number, bytes: number): Buffer => readAt(fd, first * meta.length, bytes);
   const node = new NodeReader(read(page, meta.length));
   for (let i = 0; i < node.count; i += 1) {
     const { key, keyEnd, end, valueKind, valueBytes } = node.moveTo(i);

@@ -14,7 +14,6 @@ import type { DatabaseFile, WriteBytes } from '../snapshot-support.ts';
 import type { KvLimits, KvStateMachine } from '../state-machine.ts';
 import { CrashDetectingStore } from './crash-detecting-store.ts';
 import { COPY_NAMES, Defragmentation } from './defragment.ts';
-import { corruptionError } from './errors.ts';
 import { clearInPlace, prepareLockFile, shrinkInPlace } from './in-place.ts';
 import { holdsData, LmdbMaintenance, type OpenFile } from './maintenance.ts';
 import type { PageCacheId } from './page-cache.ts';
@@ -72,10 +71,7 @@ export class LmdbDatabaseFile implements DatabaseFile {
     const path = join(this.#directory, FILE_NAME);
     const canRebuild = async (): Promise<boolean> => !(await this.#space.findSnapshotError?.());
     if (this.#space.volume) await shrinkInPlace(path, this.#space.volume, canRebuild);
-    const rowBytes = await verifyAndMeasure({
-      path,
-      damaged: (reason) => corruptionError(path, reason),
-    });
+    const rowBytes = await verifyAndMeasure({ path });
     prepareLockFile(path);
     const file = new CrashDetectingStore(this.#disk, FILE_NAME, marker, {
       volume: this.#space.volume,
@@ -114,26 +110,24 @@ export class LmdbDatabaseFile implements DatabaseFile {
     await discardMarker(this.#directory);
   }
 
-  copy(write: WriteBytes): Promise<SnapshotPoint> {
-    return this.storage.exclusively(() => this.#copy(write));
-  }
-
-  replace(content: AsyncIterable<Uint8Array>): Promise<KvStateMachine> {
-    return this.storage.preempt(() => this.#replace(content));
-  }
-
   stopMaintenance(): Promise<void> {
     return this.storage.stop();
   }
 
-  async #copy(write: WriteBytes): Promise<SnapshotPoint> {
-    const { file, tables, stateMachine } = this.#requireOpenFile();
-    const start = (): { readonly done: Promise<SnapshotPoint> } => {
-      const { applied: index, appliedTerm: term, rev } = stateMachine;
-      return { done: file.copy(write).then(() => ({ applied: { index, term }, rev })) };
-    };
-    const { done } = await tables.checkpoint(start, () => file.pause());
-    return done;
+  copy(write: WriteBytes): Promise<SnapshotPoint> {
+    return this.storage.exclusively(async () => {
+      const { file, tables, stateMachine } = this.#requireOpenFile();
+      const start = (): { readonly done: Promise<SnapshotPoint> } => {
+        const { applied: index, appliedTerm: term, rev } = stateMachine;
+        return { done: file.copy(write).then(() => ({ applied: { index, term }, rev })) };
+      };
+      const { done } = await tables.checkpoint(start, () => file.pause());
+      return done;
+    });
+  }
+
+  replace(content: AsyncIterable<Uint8Array>): Promise<KvStateMachine> {
+    return this.storage.preempt(() => this.#replace(content));
   }
 
   async #replace(content: AsyncIterable<Uint8Array>): Promise<KvStateMachine> {

@@ -31,64 +31,51 @@ const MAX_UNWRITTEN_BYTES = 2 ** 32;
 /** Returns the reason why a file is not an LMDB file, or null if it is valid, empty or missing. */
 export function findHeaderError(path: string): string | null {
   if (!existsSync(path)) return null;
-  const fd = openSync(path, 'r');
-  try {
-    const stats = fstatSync(fd);
-    if (!stats.isFile()) return 'it is not a regular file';
-    if (stats.size === 0) return null;
-    const first = readHeader(fd, 0);
-    const pageBytes = first.readUInt32LE(PAGE_BYTES_AT);
-    if (!VALID_PAGE_SIZES.includes(pageBytes)) return 'it does not start like an LMDB file';
-    const second = readHeader(fd, pageBytes);
-    const areBothMetaPages =
-      first.readUInt32LE(MAGIC_AT) === MAGIC &&
-      second.readUInt32LE(MAGIC_AT) === MAGIC &&
-      second.readUInt32LE(VERSION_AT) === first.readUInt32LE(VERSION_AT);
-    if (
-      !areBothMetaPages ||
-      !isSupportedLayout(first) ||
-      second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes
-    ) {
-      return 'its meta pages are invalid';
-    }
-    const pages = Math.max(pageCountOf(first), pageCountOf(second));
-    const isPlausible = pages * pageBytes <= stats.size + MAX_UNWRITTEN_BYTES;
-    return isPlausible ? null : `it has ${stats.size} bytes, but its header claims ${pages} pages`;
-  } finally {
-    closeSync(fd);
+  using file = openDescriptor(path, 'r');
+  const stats = fstatSync(file.fd);
+  if (!stats.isFile()) return 'it is not a regular file';
+  if (stats.size === 0) return null;
+  const first = readAt(file.fd, 0, HEADER_BYTES);
+  const pageBytes = first.readUInt32LE(PAGE_BYTES_AT);
+  if (!VALID_PAGE_SIZES.includes(pageBytes)) return 'it does not start like an LMDB file';
+  const second = readAt(file.fd, pageBytes, HEADER_BYTES);
+  const areBothMetaPages =
+    first.readUInt32LE(MAGIC_AT) === MAGIC &&
+    second.readUInt32LE(MAGIC_AT) === MAGIC &&
+    second.readUInt32LE(VERSION_AT) === first.readUInt32LE(VERSION_AT);
+  if (
+    !areBothMetaPages ||
+    !isSupportedLayout(first) ||
+    second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes
+  ) {
+    return 'its meta pages are invalid';
   }
+  const pages = Math.max(pageCountOf(first), pageCountOf(second));
+  const isPlausible = pages * pageBytes <= stats.size + MAX_UNWRITTEN_BYTES;
+  return isPlausible ? null : `it has ${stats.size} bytes, but its header claims ${pages} pages`;
 }
 
 /** Returns the current meta page of a file that has passed `findHeaderError`. */
 export function readMetaPage(path: string): Buffer {
-  const fd = openSync(path, 'r');
-  try {
-    const head = Buffer.alloc(2 * readHeader(fd, 0).readUInt32LE(PAGE_BYTES_AT));
-    readInto(fd, head, 0);
-    return newestMeta(head);
-  } finally {
-    closeSync(fd);
-  }
+  using file = openDescriptor(path, 'r');
+  const pageBytes = readAt(file.fd, 0, HEADER_BYTES).readUInt32LE(PAGE_BYTES_AT);
+  return newestMeta(readAt(file.fd, 0, 2 * pageBytes));
 }
 
-/** Bytes past the end of the file read as zeros. */
-function readHeader(fd: number, offset: number): Buffer {
-  const header = Buffer.alloc(HEADER_BYTES);
-  readInto(fd, header, offset);
-  return header;
+export function openDescriptor(path: string, flags: string): Disposable & { readonly fd: number } {
+  const fd = openSync(path, flags);
+  return { fd, [Symbol.dispose]: () => closeSync(fd) };
 }
 
-/**
- * Fills `target`, or reads to the end of the file. A single read may return fewer bytes than
- * requested.
- */
-export function readInto(fd: number, target: Buffer, offset: number): void {
-  let filled = 0;
-  while (filled < target.length) {
-    const bytes = readSync(fd, target, filled, target.length - filled, offset + filled);
-    if (bytes === 0) return;
+/** Bytes past the end of the file read as zeros. A single read may return fewer bytes than requested. */
+export function readAt(fd: number, offset: number, length: number): Buffer {
+  const target = Buffer.alloc(length);
+  for (let filled = 0; filled < length;) {
+    const bytes = readSync(fd, target, filled, length - filled, offset + filled);
+    if (bytes === 0) break;
     filled += bytes;
   }
+  return target;
 }
 
 /**

@@ -2,7 +2,6 @@ import { statSync } from 'node:fs';
 import type { EntryId } from '../../raft/types.ts';
 import { readStateRow } from '../database/meta.ts';
 import { copyFile } from './compacting-copy.ts';
-import { corruptionError } from './errors.ts';
 import { PageError } from './page-format.ts';
 import { readPages } from './page-reader.ts';
 import { headsName } from './row-checksum.ts';
@@ -47,20 +46,17 @@ export async function measureContents(path: string): Promise<FileContents | null
  */
 export async function readAppliedEntry(path: string): Promise<EntryId | null> {
   if (!statSync(path, { throwIfNoEntry: false })?.size) return null;
-  return await readPages(
-    { path, damaged: (reason) => corruptionError(path, reason) },
-    async (reader) => {
-      const walker = new TreeWalker(reader);
-      const tables = await listTables(reader, walker);
-      const table = tables.find(({ name, hasChecksums }) => name === 'meta' && hasChecksums);
-      if (table === undefined) return null;
-      const rows = new Map<string, Buffer>();
-      await verifyTable(walker, table, (_, key, value) =>
-        rows.set(key.view.toHex(), Buffer.from(value.view)),
-      );
-      return readStateRow({ get: (key) => rows.get(key.toHex()) ?? null }, () => false).applied;
-    },
-  );
+  return await readPages({ path }, async (reader) => {
+    const walker = new TreeWalker(reader);
+    const tables = await listTables(reader, walker);
+    const table = tables.find(({ name, hasChecksums }) => name === 'meta' && hasChecksums);
+    if (table === undefined) return null;
+    const rows = new Map<string, Buffer>();
+    await verifyTable(walker, table, (_, key, value) =>
+      rows.set(key.view.toHex(), Buffer.from(value.view)),
+    );
+    return readStateRow({ get: (key) => rows.get(key.toHex()) ?? null }, () => false).applied;
+  });
 }
 
 export function sumContents(tables: readonly StoredTable[], pageBytes: number): FileContents {
@@ -79,6 +75,5 @@ export function copyWithoutHistory(
   path: string,
   write: (bytes: Uint8Array) => Promise<void>,
 ): Promise<void> {
-  const damaged = (reason: string): Error => corruptionError(path, reason);
-  return copyFile({ path, damaged }, write, HISTORY_TABLES);
+  return copyFile({ path }, write, HISTORY_TABLES);
 }

@@ -1,10 +1,7 @@
 /** Prepares, clears and shrinks the files of LMDB in place, because a full disk would not return their blocks. */
 
 import {
-  closeSync,
   existsSync,
-  openSync,
-  readSync,
   renameSync,
   rmSync,
   statfsSync,
@@ -18,8 +15,7 @@ import { withFile } from '../../storage/fs/files.ts';
 import { FILE_MODE, realDisk, storageError, withStorageError } from '../../storage/fs/node-disk.ts';
 import { type FreeSpace, isFull, RESERVE_BYTES } from '../../storage/space/volume.ts';
 import { copyFile } from './compacting-copy.ts';
-import { corruptionError } from './errors.ts';
-import { findHeaderError, readMetaPage } from './file-checks.ts';
+import { findHeaderError, openDescriptor, readAt, readMetaPage } from './file-checks.ts';
 import { HISTORY_TABLES, measureContents } from './file-contents.ts';
 import { buildMetaPages } from './page-format.ts';
 
@@ -52,11 +48,7 @@ export function prepareLockFile(path: string): void {
     rmSync(temporary, { force: true });
     if (!existsSync(lock)) throw error;
     // A copy-on-write file system needs space even to overwrite, and this way it returns an error.
-    overwriteStart(lock, (fd) => {
-      const byte = Buffer.alloc(1);
-      readSync(fd, byte, 0, 1, 0);
-      return byte;
-    });
+    overwriteStart(lock, (fd) => readAt(fd, 0, 1));
   }
 }
 
@@ -76,13 +68,9 @@ export function clearInPlace(path: string): boolean {
 
 function overwriteStart(path: string, getBytes: (fd: number) => Buffer): void {
   try {
-    const fd = openSync(path, 'r+');
-    try {
-      const bytes = getBytes(fd);
-      writeSync(fd, bytes, 0, bytes.length, 0);
-    } finally {
-      closeSync(fd);
-    }
+    using file = openDescriptor(path, 'r+');
+    const bytes = getBytes(file.fd);
+    writeSync(file.fd, bytes, 0, bytes.length, 0);
   } catch (error) {
     throw storageError('write', path, error);
   }
@@ -141,7 +129,7 @@ async function overwrite(path: string, emptied: readonly string[]): Promise<void
       file.write(at, [bytes]);
       at += bytes.length;
     };
-    return copyFile({ path, damaged: (reason) => corruptionError(path, reason) }, write, emptied);
+    return copyFile({ path }, write, emptied);
   });
   await withStorageError('truncate', path, truncate(path, at));
 }

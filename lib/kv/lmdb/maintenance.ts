@@ -1,9 +1,7 @@
 import type { ManagedStorage, StorageUsage } from '../../storage/space/managed-storage.ts';
 import { PAGE_OVERHEAD } from '../../storage/space/volume.ts';
 import { CountedTable } from '../engine/counted-table.ts';
-import type { Tables } from '../engine/store.ts';
 import type { WriteBackStore } from '../engine/write-back-store.ts';
-import type { ChangeLogLimits } from '../keys/change-log.ts';
 import { KEY_METADATA_BYTES } from '../keys/key-table.ts';
 import type { KvAccounting } from '../space/accounting.ts';
 import { type KvLimits, type KvStateMachine, openKvStateMachine } from '../state-machine.ts';
@@ -106,36 +104,20 @@ export class LmdbMaintenance implements ManagedStorage {
   openStateMachine(
     tables: WriteBackStore,
     configured: KvLimits,
-    countsStoredBytes: boolean,
+    isCounted: boolean,
   ): Pick<OpenFile, 'stateMachine' | 'keys'> {
-    const limits = { ...configured, history: this.#capHistory(configured.history) };
-    if (!countsStoredBytes) {
-      return { stateMachine: openKvStateMachine(tables, limits), keys: null };
-    }
-    const keys = new CountedTable(tables.open('keys'), KEY_METADATA_BYTES);
-    const counting: Tables = {
-      open: (name) => (name === 'keys' ? keys : tables.open(name)),
-      transaction: (work, flush) => tables.transaction(work, flush),
-      get busyUntil() {
-        return tables.busyUntil;
-      },
-      get isCatchingUp() {
-        return tables.isCatchingUp;
-      },
-      close: () => tables.close(),
-    };
-    return { stateMachine: openKvStateMachine(counting, limits), keys };
-  }
-
-  /** Returns limits for the change log that follow later calls to `limitHistory`. */
-  #capHistory({ revs, bytes }: ChangeLogLimits): ChangeLogLimits {
+    const { revs, bytes } = configured.history;
     const getBytes = (): number => Math.min(bytes, this.#historyBytesMax);
-    return {
+    // The limit of the change log follows later calls to `limitHistory`.
+    const history = {
       revs,
       get bytes() {
         return getBytes();
       },
     };
+    const limits = { ...configured, history };
+    const keys = isCounted ? new CountedTable(tables.open('keys'), KEY_METADATA_BYTES) : null;
+    return { stateMachine: openKvStateMachine(tables, limits, keys), keys };
   }
 
   async flush(): Promise<void> {

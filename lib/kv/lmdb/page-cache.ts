@@ -1,15 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import {
-  closeSync,
-  existsSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  statSync,
-} from 'node:fs';
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { attempt } from '../../util/attempt.ts';
+import { openDescriptor } from './file-checks.ts';
 
 /**
  * Identifies the OS page cache that holds the files of a directory. While both IDs stay the same,
@@ -84,15 +77,12 @@ type Mount = {
 };
 
 function findMount(directory: string): Mount {
-  const fd = openSync(directory, 'r');
-  try {
-    const [, id] = /^mnt_id:\s*(\d+)$/m.exec(readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8')) ?? [];
-    const mount = readMounts('self').find((candidate) => candidate.id === id);
-    if (mount === undefined) throw new Error('/proc/self/mountinfo does not list the mount');
-    return mount;
-  } finally {
-    closeSync(fd);
-  }
+  using file = openDescriptor(directory, 'r');
+  const info = readFileSync(`/proc/self/fdinfo/${file.fd}`, 'utf8');
+  const [, id] = /^mnt_id:\s*(\d+)$/m.exec(info) ?? [];
+  const mount = readMounts('self').find((candidate) => candidate.id === id);
+  if (mount === undefined) throw new Error('/proc/self/mountinfo does not list the mount');
+  return mount;
 }
 
 function readMounts(pid: 'self' | 1): readonly Mount[] {

@@ -177,10 +177,11 @@ export function nodeBytesOf(contentBytes: number): number {
   return OFFSET_BYTES + ((NODE_HEADER_BYTES + contentBytes + 1) & ~1);
 }
 
-/** Whether a page has the expected number and kind, and is not newer than the meta page. */
-export function hasValidHeader(page: Buffer, number: number, kind: number, meta: Buffer): boolean {
+/** @throws {PageError} unless a page has this number and kind, and is not newer than the meta page. */
+export function checkHeader(page: Buffer, number: number, kind: number, meta: Buffer): void {
   const isCommitted = readU64(page, PAGE_TRANSACTION_AT) <= transactionOf(meta);
-  return isCommitted && readU64(page, 0) === number && kindOf(page) === kind;
+  if (isCommitted && readU64(page, 0) === number && kindOf(page) === kind) return;
+  throw new PageError(`page ${number} has an invalid header`);
 }
 
 /**
@@ -294,25 +295,13 @@ export function clearTree(page: Buffer, at: number): void {
   page.fill(0, at + DEPTH_AT, at + ROOT_AT).writeBigUInt64LE(NO_ROOT, at + ROOT_AT);
 }
 
-/** Rebuilds a leaf page from nodes that are added in key order. */
-export class LeafWriter {
-  readonly #page: Buffer;
+export function hasRoomFor(page: Buffer, node: NodeReader): boolean {
+  return node.bytesWithOffset <= readU16(page, LOWEST_NODE_AT) - readU16(page, COUNT_AT);
+}
 
-  /** @param page Keeps its number and kind, and loses its nodes. */
-  constructor(page: Buffer) {
-    this.#page = page;
-    removeNodes(page);
-  }
-
-  fits(node: NodeReader): boolean {
-    const freeBytes = readU16(this.#page, LOWEST_NODE_AT) - readU16(this.#page, COUNT_AT);
-    return node.bytesWithOffset <= freeBytes;
-  }
-
-  /** Copies a node as it is. */
-  copy(node: NodeReader): void {
-    node.page.copy(this.#page, allocateNode(this.#page, node.bytes), node.at, node.end);
-  }
+/** Copies a node as it is. It must follow all nodes of the page in key order. */
+export function appendNode(page: Buffer, node: NodeReader): void {
+  node.page.copy(page, allocateNode(page, node.bytes), node.at, node.end);
 }
 
 /** Replaces the nodes of a branch page. The key of the first child is implicit. */
@@ -327,7 +316,8 @@ export function writeBranch(page: Buffer, children: readonly Child[]): void {
   }
 }
 
-function removeNodes(page: Buffer): void {
+/** The page keeps its number and kind. */
+export function removeNodes(page: Buffer): void {
   page.fill(0, COUNT_AT).writeUInt16LE(page.length - HEADER_BYTES, LOWEST_NODE_AT);
 }
 

@@ -3,6 +3,7 @@ import { basename, dirname } from 'node:path';
 import type { DiskFile } from '../../storage/fs/disk.ts';
 import { withFile } from '../../storage/fs/files.ts';
 import { readOnlyDisk } from '../../storage/fs/node-disk.ts';
+import { corruptionError } from './errors.ts';
 import { findHeaderError, readMetaPage } from './file-checks.ts';
 import { PageError, type PageRun, pageCountOf } from './page-format.ts';
 
@@ -22,8 +23,8 @@ const CONCURRENT_READS = 32;
  */
 export type PageSource = {
   readonly path: string;
-  /** Creates the error to throw if the file is corrupt. */
-  readonly damaged: (reason: string) => Error;
+  /** Creates the error to throw if the file is corrupt. The default is `corruptionError`. */
+  readonly damaged?: (reason: string) => Error;
   /** Called before each read. It throws in order to abort the work. */
   readonly throwIfAborted?: () => void;
 };
@@ -33,7 +34,11 @@ export type PageSource = {
  * time of the call.
  */
 export async function readPages<T>(
-  { path, damaged, throwIfAborted = () => {} }: PageSource,
+  {
+    path,
+    damaged = (reason) => corruptionError(path, reason),
+    throwIfAborted = () => {},
+  }: PageSource,
   work: (reader: PageReader) => Promise<T>,
 ): Promise<T> {
   const headerError = findHeaderError(path);

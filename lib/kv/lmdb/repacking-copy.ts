@@ -1,11 +1,12 @@
 import {
+  appendNode,
   BRANCH,
   buildMetaPages,
   type Child,
   FIRST_DATA_PAGE,
   HEADER_BYTES,
+  hasRoomFor,
   LEAF,
-  LeafWriter,
   MAIN_TREE_AT,
   mainTree,
   NodeReader,
@@ -13,6 +14,7 @@ import {
   OVERFLOW_VALUE,
   type PageRun,
   readTree,
+  removeNodes,
   setKind,
   setPageNumber,
   TREE_VALUE,
@@ -163,9 +165,6 @@ function childrenOf(branch: NodeReader): readonly PageRun[] {
   });
 }
 
-/** Stores a copy of a page, and returns its number. */
-type AppendPage = (page: Buffer) => number;
-
 /** The children of the unfinished branch page of a level, and the space that they take in it. */
 type Level = { children: Child[]; bytes: number };
 
@@ -173,28 +172,31 @@ type Level = { children: Child[]; bytes: number };
 class TreeBuilder {
   /** The number of finished leaves. */
   leaves = 0;
-  readonly #append: AppendPage;
+  /** Stores a copy of a page, and returns its number. */
+  readonly #append: (page: Buffer) => number;
   readonly #page: Buffer;
   readonly #levels: Level[] = [];
-  #leaf: { readonly writer: LeafWriter; readonly firstKey: Buffer } | null = null;
+  /** The first key of the unfinished leaf, or null if there is none. */
+  #firstKey: Buffer | null = null;
   #branches = 0;
 
-  constructor(pageBytes: number, append: AppendPage) {
+  constructor(pageBytes: number, append: (page: Buffer) => number) {
     this.#append = append;
     this.#page = Buffer.alloc(pageBytes);
   }
 
   /** Adds a row to the current leaf, or to a new one if it does not fit. */
   add(node: NodeReader): void {
-    if (this.#leaf && !this.#leaf.writer.fits(node)) this.endLeaf();
-    this.#leaf ??= { writer: new LeafWriter(this.#page), firstKey: Buffer.from(node.key) };
-    this.#leaf.writer.copy(node);
+    if (this.#firstKey && !hasRoomFor(this.#page, node)) this.endLeaf();
+    if (this.#firstKey === null) removeNodes(this.#page);
+    this.#firstKey ??= Buffer.from(node.key);
+    appendNode(this.#page, node);
   }
 
   endLeaf(): void {
-    if (this.#leaf === null) return;
-    const { firstKey: key } = this.#leaf;
-    this.#leaf = null;
+    const key = this.#firstKey;
+    if (key === null) return;
+    this.#firstKey = null;
     this.leaves += 1;
     setKind(this.#page, LEAF);
     this.#addChild(0, { key, page: this.#append(this.#page) });

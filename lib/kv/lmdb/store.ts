@@ -3,7 +3,7 @@ import { open, type RootDatabase } from 'lmdb';
 import type { FreeSpace } from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, type StorageError } from '../../util/errors.ts';
-import type { Row, Table, Tables } from '../engine/store.ts';
+import type { Row, Tables } from '../engine/store.ts';
 import { CommitCheck } from './commit-check.ts';
 import { copyFile } from './compacting-copy.ts';
 import { CopyRoom } from './copy-room.ts';
@@ -117,11 +117,7 @@ export class LmdbStore implements Tables {
     }
   }
 
-  open(name: string): Table {
-    return this.#openTable(name);
-  }
-
-  #openTable(name: string): LmdbTable {
+  open(name: string): LmdbTable {
     assert(!this.#isWriting, 'cannot open a table inside a transaction');
     const opened = this.#tables.get(name);
     if (opened) return opened;
@@ -223,7 +219,7 @@ export class LmdbStore implements Tables {
   switchTo(other: LmdbStore): void {
     assert(!this.#isWriting, 'cannot replace the file inside a transaction');
     const opened = [...this.#tables].map(([name, table]) => {
-      return { table, databases: other.#openTable(name).databases };
+      return { table, databases: other.open(name).databases };
     });
     try {
       // LMDB identifies an open file by its lock file, so the two must keep matching names.

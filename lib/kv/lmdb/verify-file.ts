@@ -2,11 +2,11 @@ import { statSync } from 'node:fs';
 import { ByteSlice, compareSlices } from '../engine/byte-slice.ts';
 import {
   BRANCH,
+  checkHeader,
   FIRST_DATA_PAGE,
   freeRuns,
   freeTree,
   HEADER_BYTES,
-  hasValidHeader,
   LEAF,
   mainTree,
   NodeReader,
@@ -185,9 +185,7 @@ export class TreeWalker {
 
   /** Checks the header of a page, and that its nodes fill their space and are in order. */
   #checkPage(page: Buffer, number: number, kind: number, { low, high }: ChildPage): NodeReader {
-    if (!hasValidHeader(page, number, kind, this.#reader.meta)) {
-      throw new PageError(`page ${number} has an invalid header`);
-    }
+    checkHeader(page, number, kind, this.#reader.meta);
     const node = new NodeReader(page);
     // The key of a branch's first child is implicit.
     const first = kind === BRANCH ? 1 : 0;
@@ -250,9 +248,7 @@ export class TreeWalker {
     const values = this.#overflowValues;
     this.#overflowValues = new Map();
     await this.#reader.forEach(values, (pages, first, { count, key, bytes }) => {
-      if (!hasValidHeader(pages, first, OVERFLOW, this.#reader.meta)) {
-        throw new PageError(`page ${first} has an invalid header`);
-      }
+      checkHeader(pages, first, OVERFLOW, this.#reader.meta);
       if (pageSpan(pages) !== count || HEADER_BYTES + bytes > pages.length) {
         throw new PageError(`page ${first} has an invalid length of ${pageSpan(pages)} pages`);
       }

@@ -17,7 +17,7 @@ import { type Entry, payloadOf, RECORD_HEADER_BYTES } from '../../raft/log/entry
 import { decodeClock, decodeWallClock } from '../../raft/log-clock.ts';
 import { decodeConfiguration } from '../../raft/membership/codec.ts';
 import { decodeNoop } from '../../raft/restore.ts';
-import type { Configuration, Index } from '../../raft/types.ts';
+import type { Index } from '../../raft/types.ts';
 import type { Applied, ApplyBudget, Change } from '../../storage/state-machine.ts';
 import { type KvDatabase, readLogTime } from '../database/database.ts';
 import { ByteSlice, hashKey } from '../engine/byte-slice.ts';
@@ -86,8 +86,10 @@ function applyEntry(database: KvDatabase, entry: Entry): Applied {
   database.queues.term = entry.term;
   database.queues.groups.startEntry();
   database.queues.gates.startEntry();
-  if (entry.kind === 'command') reply = applyCommand(database, entry);
-  else if (entry.kind === 'clock') applyClock(database, payloadOf(entry), entry.index);
+  if (entry.kind === 'command') {
+    const request = decodeInPlace(payloadOf(entry));
+    reply = isInvalid(request) ? request.refusal : applyDecoded(database, request, entry.index);
+  } else if (entry.kind === 'clock') applyClock(database, payloadOf(entry), entry.index);
   else if (entry.kind === 'config') applyConfiguration(database, entry);
   else applyNoop(database, entry);
   if (reply?.ok === false) reply = rewordForClient(reply);
@@ -111,42 +113,14 @@ function applyClock(database: KvDatabase, payload: Uint8Array, index: Index): vo
 function applyConfiguration(database: KvDatabase, entry: Entry): void {
   const configuration = decodeConfiguration(payloadOf(entry));
   if (typeof configuration === 'string') return;
-  const previousId = database.clusterId;
-  applyClusterId(database, configuration);
+  const { history: clusterId = database.clusterId } = configuration;
+  const isReplaced = database.clusterId !== 0 && database.clusterId !== clusterId;
+  // The cached replies of the sessions describe a different log. Leases and their keys are kept.
+  if (isReplaced) database.sessions.clear();
+  if (clusterId !== database.clusterId) database.digests.reset();
+  database.clusterId = clusterId;
   applyClusterVersion(database, configuration);
-  onConfiguration(
-    database.queues,
-    database.appliedVersion,
-    previousId !== 0 && previousId !== database.clusterId,
-  );
-}
-
-/**
- * Records the cluster ID of a configuration entry. If it replaces another ID, all sessions are
- * closed, because their cached replies describe a different log. Leases and their keys are kept.
- */
-function applyClusterId(database: KvDatabase, { history }: Configuration): void {
-  if (history === undefined || history === database.clusterId) return;
-  if (database.clusterId !== 0) database.sessions.clear();
-  database.clusterId = history;
-  database.digests.reset();
-}
-
-function applyCommand(database: KvDatabase, entry: Entry): Reply | ErrorReply {
-  const request = decodeInPlace(payloadOf(entry));
-  return isInvalid(request) ? request.refusal : applyDecoded(database, request, entry.index);
-}
-
-/** Applies the request of the entry at `index`, either to the database or to a fork of it. */
-export function applyDecoded(
-  database: KvDatabase,
-  request: Request,
-  index: Index,
-  checksOrder = checksKeyOrder(database),
-): Reply | ErrorReply {
-  const { session, seq } = request;
-  if (session === null || seq === null) return applyRequest(database, request, index);
-  return applyDeduplicated(database, request, session, seq, index, checksOrder);
+  onConfiguration(database.queues, database.appliedVersion, isReplaced);
 }
 
 /**
@@ -161,18 +135,20 @@ export function applyAhead(database: KvDatabase, request: Request, index: Index)
 }
 
 /**
- * Applies a write that belongs to a session exactly once, however often it appears in the log. A
+ * Applies the request of the entry at `index`, either to the database or to a fork of it.
+ *
+ * A write that belongs to a session is applied exactly once, however often it appears in the log. A
  * duplicate gets the cached reply (Raft thesis §6.3). Replies are cached per seq, so the writes of
  * a session may arrive in any order, unless they name others in `behind` or `follows`.
  */
-function applyDeduplicated(
+export function applyDecoded(
   database: KvDatabase,
   request: Request,
-  id: number,
-  seq: number,
   index: Index,
-  checksOrder: boolean,
+  checksOrder = checksKeyOrder(database),
 ): Reply | ErrorReply {
+  const { session: id, seq } = request;
+  if (id === null || seq === null) return applyRequest(database, request, index);
   const session = database.sessions.find(id);
   if (!session) return sessionExpired(id);
   renewSession(session, readLogTime(database));

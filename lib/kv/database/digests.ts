@@ -40,7 +40,7 @@ const RETAINED_DIGESTS = 16;
 export class Digests extends DigestComparer {
   readonly #state: KvState;
   readonly #interval: number;
-  readonly #recent: StateDigest[] = [];
+  readonly recent: StateDigest[] = [];
   #cursor: Buffer;
 
   constructor(state: KvState, { last, cursor }: DigestState, interval = DIGEST_INTERVAL) {
@@ -48,11 +48,7 @@ export class Digests extends DigestComparer {
     this.#state = state;
     this.#interval = interval;
     this.#cursor = cursor;
-    if (last) this.#recent.push(last);
-  }
-
-  get recent(): readonly StateDigest[] {
-    return this.#recent;
+    if (last) this.recent.push(last);
   }
 
   isDue(index: Index): boolean {
@@ -63,7 +59,7 @@ export class Digests extends DigestComparer {
   reset(): void {
     this.#state.changeLog.resetSum(0);
     this.#cursor = NO_DIGESTS.cursor;
-    this.#recent.length = 0;
+    this.recent.length = 0;
     this.differingNodes.clear();
   }
 
@@ -71,13 +67,13 @@ export class Digests extends DigestComparer {
   record(index: Index, counters: readonly number[]): void {
     const sum = this.#scanNextKeys(checksum(u48s([index, ...counters]), this.#state.changeLog.sum));
     this.#state.changeLog.resetSum(sum);
-    this.#recent.push({ index, sum });
-    if (this.#recent.length > RETAINED_DIGESTS) this.#recent.shift();
+    this.recent.push({ index, sum });
+    if (this.recent.length > RETAINED_DIGESTS) this.recent.shift();
   }
 
   /** Returns the state that must be stored in the same transaction as the applied entries. */
   persistentState(): DigestState {
-    const last = this.#recent.at(-1) ?? null;
+    const last = this.recent.at(-1) ?? null;
     return { sum: this.#state.changeLog.sum, last, cursor: this.#cursor };
   }
 

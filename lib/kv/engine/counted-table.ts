@@ -19,7 +19,8 @@ const STEP_ROWS = 1024;
 export class CountedTable implements Table {
   readonly #table: Table;
   readonly #headerBytes: number;
-  #bytes = 0;
+  /** The total size of the keys and values. */
+  bytes = 0;
 
   /** @param headerBytes The size of the metadata in each value, which is not counted. */
   constructor(table: Table, headerBytes: number) {
@@ -27,14 +28,9 @@ export class CountedTable implements Table {
     this.#headerBytes = headerBytes;
   }
 
-  /** The total size of the keys and values. */
-  get bytes(): number {
-    return this.#bytes;
-  }
-
   /** Counts the existing rows. The table must not be written until this resolves. */
   async count(pause: () => Promise<void>): Promise<void> {
-    this.#bytes = 0;
+    this.bytes = 0;
     for (let from = this.#countFrom(null); from !== null; from = this.#countFrom(from)) {
       await pause();
     }
@@ -45,7 +41,7 @@ export class CountedTable implements Table {
     let rows = 0;
     for (const key of this.#table.keys(from, null)) {
       if (rows === STEP_ROWS) return key;
-      this.#bytes += this.#rowBytes(key);
+      this.bytes += this.#rowBytes(key);
       rows += 1;
     }
     return null;
@@ -62,17 +58,17 @@ export class CountedTable implements Table {
   }
 
   put(key: Uint8Array, value: Uint8Array): void {
-    this.#bytes += this.#sizeOf(key, value.length) - this.#rowBytes(key);
+    this.bytes += this.#sizeOf(key, value.length) - this.#rowBytes(key);
     this.#table.put(key, value);
   }
 
   updateInPlace(key: ByteSlice, length: number, update: RowUpdate): void {
-    this.#bytes += this.#sizeOf(key, length) - this.#rowBytes(key.view);
+    this.bytes += this.#sizeOf(key, length) - this.#rowBytes(key.view);
     this.#table.updateInPlace(key, length, update);
   }
 
   remove(key: Uint8Array): void {
-    this.#bytes -= this.#rowBytes(key);
+    this.bytes -= this.#rowBytes(key);
     this.#table.remove(key);
   }
 

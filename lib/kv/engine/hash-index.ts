@@ -17,14 +17,10 @@ export class HashIndex {
   /** A power of two. The buckets from here on were split off the first `#splitCount` ones. */
   #baseCount = FIRST_BUCKETS;
   #splitCount = 0;
-  #size = 0;
+  size = 0;
 
   constructor(fields: RowFields) {
     this.#fields = fields;
-  }
-
-  get size(): number {
-    return this.#size;
   }
 
   /** Returns the first row with this hash, or NO_ROW. */
@@ -40,7 +36,7 @@ export class HashIndex {
   /** Returns the first row for each hash. Separate loops let the CPU overlap the cache misses. */
   firstOfEach(hashes: Int32Array): Int32Array {
     const rows = new Int32Array(hashes.length);
-    if (this.#size === 0) return rows.fill(NO_ROW);
+    if (this.size === 0) return rows.fill(NO_ROW);
     for (let i = 0; i < rows.length; i += 1) {
       rows[i] = this.#buckets[this.#bucketOf(hashes[i] as number)] as number;
     }
@@ -58,15 +54,15 @@ export class HashIndex {
   insert(row: number, hash: number): void {
     this.#fields.set(row, HASH, hash);
     this.#link(row);
-    this.#size += 1;
-    while (this.#baseCount + this.#splitCount < BUCKETS_PER_ROW * this.#size) this.#splitBucket();
+    this.size += 1;
+    while (this.#baseCount + this.#splitCount < BUCKETS_PER_ROW * this.size) this.#splitBucket();
   }
 
   remove(row: number): void {
     const fields = this.#fields;
     const bucket = this.#bucketOf(fields.get(row, HASH));
     let previous = this.#buckets[bucket] as number;
-    this.#size -= 1;
+    this.size -= 1;
     if (previous === row) {
       this.#buckets[bucket] = fields.get(row, NEXT);
       return;
@@ -78,7 +74,7 @@ export class HashIndex {
   clear(): void {
     this.#buckets.fill(NO_ROW, 0, FIRST_BUCKETS);
     this.#baseCount = FIRST_BUCKETS;
-    this.#splitCount = this.#size = 0;
+    this.#splitCount = this.size = 0;
   }
 
   #bucketOf(hash: number): number {

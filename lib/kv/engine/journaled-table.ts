@@ -1,6 +1,6 @@
 import { NO_ROW } from './hash-index.ts';
 import { Journal, REMOVED, WRITTEN_THROUGH } from './journal.ts';
-import { type Arena, checkKeyLength, Memtable } from './memtable.ts';
+import { checkKeyLength, Memtable } from './memtable.ts';
 import { type OnCommit, OverlayTable, type WriteBackState } from './overlay-table.ts';
 import type { DraftMerger, Row, Table } from './store.ts';
 
@@ -34,8 +34,7 @@ type JournalPosition = { readonly batch: number; readonly bytes: number };
  *   backing table does not have needs none.
  */
 export class JournaledTable extends OverlayTable {
-  readonly #journal: Journal;
-  readonly #arena: Arena;
+  readonly journal: Journal;
   readonly #drafts: DraftMerger;
   readonly #maxBytes: number;
   #current: Memtable;
@@ -59,8 +58,7 @@ export class JournaledTable extends OverlayTable {
     maxBytes: number,
   ) {
     super(backing, shared, drafts);
-    this.#journal = new Journal(journal, shared.arena);
-    this.#arena = shared.arena;
+    this.journal = new Journal(journal, shared.arena);
     this.#drafts = drafts;
     this.#maxBytes = maxBytes;
     this.#current = new Memtable(shared.arena, drafts);
@@ -72,7 +70,7 @@ export class JournaledTable extends OverlayTable {
   /** Rebuilds the memtables from the journal, and yields between steps. It must run first. */
   *replay(): Iterable<undefined> {
     let rows = 0;
-    for (const { key, value } of this.#journal.replay()) {
+    for (const { key, value } of this.journal.replay()) {
       if (value === REMOVED) this.#removeRow(key, true);
       else if (value === WRITTEN_THROUGH) this.#evict(key, null);
       else {
@@ -82,7 +80,7 @@ export class JournaledTable extends OverlayTable {
       rows += 1;
       if (rows % REPLAY_STEP_ROWS === 0) yield;
     }
-    this.#flushed = { batch: this.#journal.first, bytes: 0 };
+    this.#flushed = { batch: this.journal.first, bytes: 0 };
     // A replayed draft may be in the backing table already. Updating it in place would count its
     // earlier writes twice, so new writes go to a new memtable.
     if (rows > 0) this.#startFlush(false);
@@ -95,15 +93,15 @@ export class JournaledTable extends OverlayTable {
   }
 
   protected override onWrite(layer: Memtable, row: number): void {
-    if (layer === this.#current) this.#journal.add(layer, row);
-    else this.#journal.addMarker(layer.keyOf(row), WRITTEN_THROUGH);
+    if (layer === this.#current) this.journal.add(layer, row);
+    else this.journal.addMarker(layer.keyOf(row), WRITTEN_THROUGH);
   }
 
   remove(key: Uint8Array): void {
     checkKeyLength(key.length);
     this.countWrite(key.length);
     this.#removeRow(key, false);
-    this.#journal.addMarker(key, REMOVED);
+    this.journal.addMarker(key, REMOVED);
   }
 
   #removeRow(key: Uint8Array, isReplayed: boolean): void {
@@ -126,7 +124,7 @@ export class JournaledTable extends OverlayTable {
 
   /** The size of the journaled rows that have yet to be flushed. */
   get journalBytes(): number {
-    return this.#journal.totalBytes - this.#flushed.bytes;
+    return this.journal.totalBytes - this.#flushed.bytes;
   }
 
   /** The size of the keys and values in the memtables. */
@@ -134,19 +132,9 @@ export class JournaledTable extends OverlayTable {
     return this.layers.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** The number of the oldest journal batch. Earlier ones have been flushed and removed. */
-  get journalStart(): number {
-    return this.#journal.first;
-  }
-
-  /** The number of the next journal batch. */
-  get journalEnd(): number {
-    return this.#journal.next;
-  }
-
   /** The size of the rows that the next `write` will store, apart from those that it flushes. */
   get pendingBytes(): number {
-    return this.#journal.pendingBytes + this.#largeValues.bytes;
+    return this.journal.pendingBytes + this.#largeValues.bytes;
   }
 
   get tombstoneCount(): number {
@@ -155,7 +143,7 @@ export class JournaledTable extends OverlayTable {
 
   /** Whether a memtable is being flushed, or its part of the journal is being removed. */
   get isFlushing(): boolean {
-    return this.#flush !== null || this.#journal.first < this.#flushed.batch;
+    return this.#flush !== null || this.journal.first < this.#flushed.batch;
   }
 
   /** Whether new writes would fill a memtable long before the flush in progress is complete. */
@@ -170,11 +158,11 @@ export class JournaledTable extends OverlayTable {
    * table is never ahead of the journal.
    */
   write(flushRows: number): OnCommit {
-    const callbacks = [this.#journal.write(), this.#writeLargeValues()];
+    const callbacks = [this.journal.write(), this.#writeLargeValues()];
     // A flush gets its turn only after the last tombstone, so it never ends before they are gone.
     const rowsLeft = flushRows - this.#tombstones.size;
     callbacks.push(this.#flushTombstones(flushRows));
-    if (rowsLeft > 0) callbacks.push(this.#journal.truncate(this.#flushed.batch));
+    if (rowsLeft > 0) callbacks.push(this.journal.truncate(this.#flushed.batch));
     if (rowsLeft > 0 && this.#flush) callbacks.push(this.#flush.step(rowsLeft));
     return () => {
       for (const onCommit of callbacks) onCommit();
@@ -198,10 +186,10 @@ export class JournaledTable extends OverlayTable {
 
   #startFlush(isRetained: boolean): void {
     this.#flush = new MemtableFlush(this.#current, this.backing, this.#drafts);
-    this.#flushStart = { batch: this.#journal.next, bytes: this.#journal.totalBytes };
+    this.#flushStart = { batch: this.journal.next, bytes: this.journal.totalBytes };
     if (isRetained) return;
     const replaced = this.#current;
-    this.#current = new Memtable(this.#arena, this.#drafts);
+    this.#current = new Memtable(this.shared.arena, this.#drafts);
     this.layers = [...this.#listLayers(), replaced];
   }
 
@@ -223,12 +211,8 @@ export class JournaledTable extends OverlayTable {
 
   #flushTombstones(maxRows: number): OnCommit {
     const memtable = this.#tombstones;
-    const rows: number[] = [];
-    for (const row of memtable.between(null, null)) {
-      if (rows.length === maxRows) break;
-      this.backing.remove(memtable.keyOf(row));
-      rows.push(row);
-    }
+    const rows = Iterator.from(memtable.between(null, null)).take(maxRows).toArray();
+    for (const row of rows) this.backing.remove(memtable.keyOf(row));
     return () => {
       if (rows.length === memtable.size) memtable.clear();
       else for (const row of rows) memtable.delete(row);
@@ -241,7 +225,7 @@ export class JournaledTable extends OverlayTable {
 
   /** The growth of the journal since the latest flush started. */
   get #newJournalBytes(): number {
-    return this.#journal.totalBytes - this.#flushStart.bytes;
+    return this.journal.totalBytes - this.#flushStart.bytes;
   }
 
   get #isMostlyGarbage(): boolean {
@@ -270,7 +254,7 @@ class MemtableFlush {
   #visitedRows = 0;
   /** The key at which the next step starts, or null before the first step. */
   #from: Buffer | null = null;
-  #isDone = false;
+  isDone = false;
 
   constructor(memtable: Memtable, backing: Table, drafts: DraftMerger) {
     this.memtable = memtable;
@@ -278,10 +262,6 @@ class MemtableFlush {
     this.#drafts = drafts;
     this.#rowCount = memtable.size;
     memtable.seal();
-  }
-
-  get isDone(): boolean {
-    return this.#isDone;
   }
 
   /** An estimate from 0 to 1. */
@@ -311,7 +291,7 @@ class MemtableFlush {
       for (const row of due) memtable.markFlushed(row);
       this.#visitedRows += visited;
       this.#from = next;
-      this.#isDone = next === null;
+      this.isDone = next === null;
     };
   }
 

@@ -121,16 +121,13 @@ export abstract class OverlayTable implements Table {
     );
   }
 
-  scan(bounds: RangeBounds, visit: RowVisitor): boolean {
-    return this.#scanFrom(0, bounds, visit);
-  }
-
-  #scanFrom(depth: number, bounds: RangeBounds, visit: RowVisitor): boolean {
+  /** @param depth The first layer to include. */
+  scan(bounds: RangeBounds, visit: RowVisitor, depth = 0): boolean {
     const layer = this.layers[depth];
     if (!layer) return scanTable(this.backing, bounds, visit);
-    if (layer.size === 0) return this.#scanFrom(depth + 1, bounds, visit);
+    if (layer.size === 0) return this.scan(bounds, visit, depth + 1);
     const merged = new MemtableMerge(layer, this.drafts, bounds, visit);
-    return this.#scanFrom(depth + 1, bounds, merged.visitLower) && merged.finish();
+    return this.scan(bounds, merged.visitLower, depth + 1) && merged.finish();
   }
 
   protected countWrite(bytes: number): void {

@@ -28,9 +28,7 @@ export class ScratchTables implements Pick<Tables, 'open'> {
 
   /** Adds up one counter of all tables. */
   sum(counter: 'addedRows' | 'addedBytes' | 'writtenBytes' | 'accesses'): number {
-    let sum = 0;
-    for (const table of this.#tables.values()) sum += table[counter];
-    return sum;
+    return this.#tables.values().reduce((sum, table) => sum + table[counter], 0);
   }
 }
 

@@ -98,8 +98,8 @@ export class WriteBackStore implements Tables {
   /** The size of the latest write-back if it ran out of space although it seemed to fit, or null. */
   #rejectedBytes: number | null = null;
   #lastError: Error | null = null;
-  #busyUntil: Promise<unknown> | null = null;
-  #isCatchingUp = false;
+  busyUntil: Promise<unknown> | null = null;
+  isCatchingUp = false;
   #isClosed = false;
 
   /**
@@ -116,14 +116,6 @@ export class WriteBackStore implements Tables {
     this.#limits = limits;
     this.#space = space;
     this.#pause = pause;
-  }
-
-  get busyUntil(): Promise<unknown> | null {
-    return this.#busyUntil;
-  }
-
-  get isCatchingUp(): boolean {
-    return this.#isCatchingUp;
   }
 
   /** The error of the write-back that the store keeps retrying while it holds up writes, or null. */
@@ -186,7 +178,7 @@ export class WriteBackStore implements Tables {
     if (isBelowLimits && this.#rowsDue < limits.rows / 2) return;
     // A failed write-back costs as much as a successful one, so the attempts become rarer.
     if (bytes < 2 * (this.#rejectedBytes ?? 0) && !this.#isWaitingForSpace) return;
-    const pause = this.#busyUntil === null ? this.#pause : null;
+    const pause = this.busyUntil === null ? this.#pause : null;
     // A large transaction has used up the time of this task, so it is written back in the next one.
     const isDeferred = pause !== null && rows - before >= LARGE_TRANSACTION_FACTOR * limits.rows;
     if (!isDeferred) this.#tryStep(this.#rowsDue);
@@ -205,7 +197,7 @@ export class WriteBackStore implements Tables {
     const table = this.#journaled;
     if (table === null) return;
     table.hasDeletes = false;
-    for (const end = table.journalEnd; table.journalStart < end;) {
+    for (const end = table.journal.next; table.journal.first < end;) {
       if (!table.isFlushing) table.startFlush();
       // A step is about a millisecond of LMDB work on a large database.
       this.#requireSpace(1);
@@ -272,22 +264,22 @@ export class WriteBackStore implements Tables {
   }
 
   async #catchUp(pause: Pause): Promise<void> {
-    this.#isCatchingUp = true;
+    this.isCatchingUp = true;
     try {
       do await pause();
       while (!this.#isClosed && this.#tryStep(this.#limits.rows) && this.#isBehind);
     } finally {
-      this.#isCatchingUp = false;
+      this.isCatchingUp = false;
     }
     await pause();
   }
 
   /** Sets `busyUntil` until `job` has ended. If a write-back fails, the next write reports that. */
   #applyBackpressure(job: Promise<unknown>): void {
-    const ended = Promise.allSettled([this.#busyUntil, job]).then(() => {
-      if (this.#busyUntil === ended) this.#busyUntil = null;
+    const ended = Promise.allSettled([this.busyUntil, job]).then(() => {
+      if (this.busyUntil === ended) this.busyUntil = null;
     });
-    this.#busyUntil = ended;
+    this.busyUntil = ended;
   }
 
   /**

@@ -38,7 +38,8 @@ export type RetainedChange = {
 export class ChangeLog {
   readonly #table: Table;
   readonly #limits: ChangeLogLimits;
-  #bytes: number;
+  /** The size of all stored blocks. The caller persists it in the transaction that changes them. */
+  bytes: number;
   /** The first revision of each stored block, oldest first. */
   #blockFirstRevs: number[];
   /** The current block, which has not been written to the table yet. */
@@ -50,9 +51,10 @@ export class ChangeLog {
   #checksummedBytes = 0;
   /** The latest result of `oldest`, which never decreases. */
   #oldestEntryRev = 0;
-  #gaps: readonly RevisionGap[];
+  /** The revisions that restores have skipped, oldest first. The caller persists them. */
+  gaps: readonly RevisionGap[];
 
-  /** `bytes`, `sum` and `gaps` are the values of those getters when the table was last written. */
+  /** `bytes`, `sum` and `gaps` are the values of those properties when the table was last written. */
   constructor(
     table: Table,
     limits: ChangeLogLimits,
@@ -62,26 +64,16 @@ export class ChangeLog {
   ) {
     this.#table = table;
     this.#limits = limits;
-    this.#gaps = gaps;
+    this.gaps = gaps;
     this.#sum = sum;
-    this.#blockFirstRevs = Array.from(table.keys(null, null), firstRev);
+    this.#blockFirstRevs = Array.from(table.keys(null, null), (key) => readU48BE(key, 0));
     // A restore may have emptied the table, which leaves the stored size as it was.
-    this.#bytes = this.#blockFirstRevs.length === 0 ? 0 : bytes;
-  }
-
-  /** The revisions that restores have skipped, oldest first. The caller persists them. */
-  get gaps(): readonly RevisionGap[] {
-    return this.#gaps;
+    this.bytes = this.#blockFirstRevs.length === 0 ? 0 : bytes;
   }
 
   addGap(gap: RevisionGap): void {
     if (this.#blockSize > 0) this.#writeBlock();
-    this.#gaps = [...this.#gaps, gap];
-  }
-
-  /** The size of all stored blocks. The caller persists it in the transaction that changes them. */
-  get bytes(): number {
-    return this.#bytes;
+    this.gaps = [...this.gaps, gap];
   }
 
   /** The checksum of all changes since `resetSum`. It does not depend on block boundaries. */
@@ -127,9 +119,9 @@ export class ChangeLog {
     let dropped = 0;
     // A block ends where the next one starts.
     for (const next of this.#blockFirstRevs.slice(1, MAX_TRIMMED_BLOCKS + 1)) {
-      if (next > oldestAllowed && this.#bytes <= this.#limits.bytes) break;
+      if (next > oldestAllowed && this.bytes <= this.#limits.bytes) break;
       const block = u48(this.#blockFirstRevs[dropped] as number);
-      this.#bytes -= this.#table.peek(block)?.length ?? 0;
+      this.bytes -= this.#table.peek(block)?.length ?? 0;
       this.#table.remove(block);
       dropped += 1;
     }
@@ -180,13 +172,14 @@ export class ChangeLog {
   /** Yields the last stored block that starts at or before revision `first`, and all later ones. */
   *#blocksFrom(first: number): Iterable<readonly [block: Buffer, firstRev: number]> {
     const start = this.#blockFirstRevs.findLast((block) => block <= first) ?? 0;
-    for (const { key, value } of this.#table.rows(u48(start), null)) yield [value, firstRev(key)];
+    for (const { key, value } of this.#table.rows(u48(start), null))
+      yield [value, readU48BE(key, 0)];
     yield [Buffer.from(this.#block.subarray(0, this.#blockSize)), this.#blockFirstRev];
   }
 
   #oldestRevWithinLimit(rev: number): number {
     // Skipped revisions have no changes, so they do not count toward the limit.
-    const since = this.#gaps.reduceRight(
+    const since = this.gaps.reduceRight(
       (since, [from, to]) => (since < to ? since - (to - from) : since),
       rev - this.#limits.revs,
     );
@@ -203,7 +196,7 @@ export class ChangeLog {
     this.#updateSum();
     this.#checksummedBytes = 0;
     this.#table.put(u48(this.#blockFirstRev), this.#block.subarray(0, this.#blockSize));
-    this.#bytes += this.#blockSize;
+    this.bytes += this.#blockSize;
     this.#blockFirstRevs.push(this.#blockFirstRev);
     this.#blockSize = 0;
   }
@@ -255,10 +248,6 @@ function changeEnd(block: Buffer, at: number): number {
 
 function headerBytes(flags: number): number {
   return flags & HAS_LIFETIME ? HEADER_BYTES + U48_BYTES : HEADER_BYTES;
-}
-
-function firstRev(block: Buffer): number {
-  return readU48BE(block, 0);
 }
 
 function startsWith(block: Buffer, keyAt: number, keyEnd: number, prefix: Uint8Array): boolean {

@@ -131,7 +131,6 @@ export class KeyTable {
     return this.#update.previousLifetime;
   }
 
-  /** See `Table.prefetch`. */
   prefetch(hashes: Int32Array): void {
     this.#table.prefetch?.(hashes);
   }
@@ -159,7 +158,6 @@ export class KeyTable {
     return copyBytes(this.#table.get(key.view) as Buffer, VALUE_AT, valueBytes, target, at);
   }
 
-  /** Yields the keys within `bounds`. */
   keys(...bounds: RangeBounds): Iterable<Buffer> {
     return this.#table.keys(...bounds);
   }
@@ -209,7 +207,7 @@ class KeyRowUpdate implements RowUpdate {
   rev = 0;
   lifetime: Lifetime | 'keep' = 0;
   mayDraft = false;
-  /** Set by `revise`. */
+  /** Set by `write`. */
   previousLifetime = 0;
 
   write(previous: Buffer | null | undefined, previousAt: number, target: Buffer, at: number): void {

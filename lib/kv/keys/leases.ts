@@ -34,8 +34,9 @@ export class LeaseTable {
   readonly #table: Table;
   readonly #leased: Table;
   readonly #deadlines: ExpiryIndex;
-  #count = 0;
-  #keyCount = 0;
+  count = 0;
+  /** The number of keys that are attached to any lease. */
+  keyCount = 0;
   /** The lease that `has` found last, unless it has been removed since. */
   #lastFound = 0;
 
@@ -44,23 +45,14 @@ export class LeaseTable {
     this.#table = table;
     this.#leased = leased;
     this.#deadlines = deadlines;
-    this.#count = base?.count ?? 0;
-    this.#keyCount = base?.keyCount ?? 0;
+    this.count = base?.count ?? 0;
+    this.keyCount = base?.keyCount ?? 0;
     this.owners = new OwnerCounts(base?.owners);
     for (const { keys, owner } of base ? [] : this.from(0)) {
       this.owners.add(owner, 1);
-      this.#count += 1;
-      this.#keyCount += keys;
+      this.count += 1;
+      this.keyCount += keys;
     }
-  }
-
-  get count(): number {
-    return this.#count;
-  }
-
-  /** The number of keys that are attached to any lease. */
-  get keyCount(): number {
-    return this.#keyCount;
   }
 
   find(id: number): Lease | null {
@@ -96,7 +88,7 @@ export class LeaseTable {
     this.#write({ id, ttlMs, expiresAt, checkAt: expiresAt, keys: 0, owner });
     this.owners.add(owner, 1);
     this.#deadlines.add({ kind: 'lease', id, at: expiresAt });
-    this.#count += 1;
+    this.count += 1;
   }
 
   renew(lease: Lease, expiresAt: number): void {
@@ -117,9 +109,9 @@ export class LeaseTable {
     this.#deadlines.remove({ kind: 'lease', id, at: checkAt });
     this.#table.remove(u48(id));
     this.#lastFound = 0;
-    this.#count -= 1;
+    this.count -= 1;
     this.owners.add(lease.owner, -1);
-    this.#keyCount -= lease.keys;
+    this.keyCount -= lease.keys;
     const keys = this.keysOf(lease);
     for (const key of keys) this.#leased.remove(leasedKey(id, key));
     return keys;
@@ -140,7 +132,7 @@ export class LeaseTable {
     const lease = this.find(id);
     if (!lease) return;
     this.#write({ ...lease, keys: lease.keys + delta });
-    this.#keyCount += delta;
+    this.keyCount += delta;
   }
 
   /** Yields the rows of both tables in their stored form. */

@@ -35,7 +35,6 @@ export function isInBounds(key: Uint8Array, [from, to]: ReturnType<typeof toBoun
   return (from === null || from.compare(key) <= 0) && (to === null || to.compare(key) > 0);
 }
 
-/** One page of a range. */
 export type RangePage = {
   /** The fields of the reply. `more` is true if the range has further keys. */
   readonly result: { readonly entries: Raw; readonly more: boolean; readonly at: number };

@@ -2,13 +2,7 @@
 
 import { isInt64, readInteger } from '../../protocol/client/int64.ts';
 import { type KeyRange, toBounds } from '../../protocol/client/key-bounds.ts';
-import type {
-  Expectation,
-  Key,
-  ParsedOperation,
-  Step,
-  TxnStep,
-} from '../../protocol/client/operations.ts';
+import type { Expectation, Key, Step, TxnStep } from '../../protocol/client/operations.ts';
 import type { ErrorReply } from '../../protocol/client/request.ts';
 import { sameValue } from '../../protocol/msgpack/equal.ts';
 import { Raw } from '../../protocol/msgpack/raw.ts';
@@ -43,7 +37,7 @@ export type KeyStep<Args = TxnStep> = {
 export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } = {
   put: {
     execute({ state, now }, step) {
-      state.put(step.key, step.value, requestedLifetime(step, now));
+      state.put(step.key, step.value, step.lease ?? lifetimeOfTtl(step.ttl, now));
       return { rev: state.rev };
     },
     predict: (dryRun, { key, value }) => dryRun.put(key, value),
@@ -71,7 +65,7 @@ export const KEY_STEPS: { readonly [Name in KeyStepName]: KeyStep<Step<Name>> } 
       const { state, now } = database;
       const swapped = storedConditionHolds(database, key, expect);
       if (!swapped) return { swapped, current: state.get(key)?.value, rev: state.rev };
-      state.put(key, value, requestedLifetime(step, now));
+      state.put(key, value, step.lease ?? lifetimeOfTtl(step.ttl, now));
       return { swapped, rev: state.rev };
     },
     predict: (dryRun, { key, expect, value }) =>
@@ -151,13 +145,6 @@ export function findStepError(database: KvDatabase, steps: readonly TxnStep[]): 
     if (error) return error;
   }
   return null;
-}
-
-function requestedLifetime(
-  { lease, ttl }: Pick<ParsedOperation<'put'>, 'lease' | 'ttl'>,
-  now: number,
-): Lifetime | 'keep' {
-  return lease ?? lifetimeOfTtl(ttl, now);
 }
 
 function lifetimeOfTtl(ttl: number | null, now: number): Lifetime {

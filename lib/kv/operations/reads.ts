@@ -1,11 +1,11 @@
 import type { ReadCommand } from '../../protocol/client/command.ts';
 import { type KeyRange, toBounds } from '../../protocol/client/key-bounds.ts';
-import type { Key, ParsedOperation, Step } from '../../protocol/client/operations.ts';
+import type { ParsedOperation, Step } from '../../protocol/client/operations.ts';
 import { type ErrorReply, type Reply, STORED_NUMBER_MAX } from '../../protocol/client/request.ts';
 import { findExpiry, type KvDatabase, toClusterTime } from '../database/database.ts';
 import { finishSteps } from '../engine/store.ts';
 import { readChanges } from '../keys/changes-read.ts';
-import { leaseOf, type StoredMetadata } from '../keys/key-table.ts';
+import { leaseOf } from '../keys/key-table.ts';
 import type { Lease } from '../keys/leases.ts';
 import { MAX_REPLY_BYTES, type RangePage, readRangePage } from '../keys/range-page.ts';
 import type { KvState } from '../keys/state.ts';
@@ -29,7 +29,8 @@ const READ_HANDLERS: {
 } = {
   get(database, command) {
     const result = executeGet(database.state, command, true);
-    return command.withTtl ? { ...result, ...findRemaining(database, command.key) } : result;
+    const expiresAt = command.withTtl ? findExpiry(database, command.key) : null;
+    return expiresAt === null ? result : { ...result, remaining: remainingMs(database, expiresAt) };
   },
   range: ({ state }, command) =>
     command.countOnly
@@ -45,20 +46,14 @@ const READ_HANDLERS: {
     return { ...describeLease(database, lease), keys, at: rev };
   },
   'lease.list'(database, { from, limit }) {
-    const leases: ResultFields[] = [];
-    let more = false;
-    for (const lease of database.state.leases.from(from)) {
-      more = leases.length === limit;
-      if (more) break;
-      leases.push(describeLease(database, lease));
-    }
-    return { leases, more, at: database.state.rev };
+    const found = [...Iterator.from(database.state.leases.from(from)).take(limit + 1)];
+    const leases = found.slice(0, limit).map((lease) => describeLease(database, lease));
+    return { leases, more: found.length > limit, at: database.state.rev };
   },
   'lock.wait': readLockTurn,
   ...QUEUE_READ_HANDLERS,
 };
 
-/** Executes a read against the current state. */
 export function executeRead<Name extends ReadCommand['op']>(
   database: KvDatabase,
   command: ParsedOperation<Name>,
@@ -79,17 +74,21 @@ function describeLease(database: KvDatabase, { id, ttlMs, expiresAt }: Lease): R
   };
 }
 
-/** Returns the time until a key expires with its TTL or its lease, or null if it has neither. */
-function findRemaining(database: KvDatabase, key: Key): { readonly remaining: number } | null {
-  const expiresAt = findExpiry(database, key);
-  return expiresAt === null ? null : { remaining: remainingMs(database, expiresAt) };
-}
-
 /** @param withLease Whether the result names the key's lease (see `KvState.isVersion4`). */
 export function executeGet(state: KvState, { key }: Step<'get'>, withLease: boolean): ResultFields {
   const found = state.get(key);
   if (!found) return { found: false, at: state.rev };
-  return { found: true, value: found.value, ...keyMetadata(found, withLease), at: state.rev };
+  const { value, rev, created, version, lifetime } = found;
+  const lease = withLease ? leaseOf(lifetime) : 0;
+  return {
+    found: true,
+    value,
+    rev,
+    created,
+    version,
+    ...(lease !== 0 && { lease }),
+    at: state.rev,
+  };
 }
 
 /** Like a `get` with `withTtl`, but with the same result on every node. */
@@ -101,18 +100,6 @@ export function executeLoggedGet(
   const result = executeGet(state, { op: 'get', key }, true);
   const expiresAt = findExpiry(database, key);
   return expiresAt === null ? result : { ...result, remaining: remainingAt(now, expiresAt) };
-}
-
-type KeyMetadata = Pick<StoredMetadata, 'rev' | 'created' | 'version'> & {
-  readonly lease?: number;
-};
-
-function keyMetadata(
-  { rev, created, version, lifetime }: StoredMetadata,
-  withLease: boolean,
-): KeyMetadata {
-  const lease = withLease ? leaseOf(lifetime) : 0;
-  return lease === 0 ? { rev, created, version } : { rev, created, version, lease };
 }
 
 /** Reads a range that is a step of a txn. The txn has checked the size of a whole one. */

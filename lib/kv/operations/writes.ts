@@ -9,8 +9,7 @@ import type { KvState } from '../keys/state.ts';
 import { onLeaseEnded } from '../queues/cleanup/cleanup.ts';
 import { findQueueStepError, rejectSteps } from '../queues/dry-run.ts';
 import { QUEUE_WRITE_HANDLERS } from '../queues/writes.ts';
-import type { KvSession } from '../sessions/sessions.ts';
-import { renewSession } from '../sessions/sessions.ts';
+import { type KvSession, renewSession } from '../sessions/sessions.ts';
 import {
   leaseExpired,
   leaseFull,

@@ -1,7 +1,6 @@
 import { SUSPECT_CRASHES } from '../../protocol/suspects.ts';
 import { readU48BE, U48_BYTES, writeU48BE } from '../engine/u48.ts';
-import type { Label } from './labels.ts';
-import { decodeLabels, encodeLabels, measureLabels, readLabelBytes } from './labels.ts';
+import { decodeLabels, encodeLabels, type Label, measureLabels, readLabelBytes } from './labels.ts';
 
 /**
  * A job without its value, or a run of jobs with consecutive IDs that have never been delivered and

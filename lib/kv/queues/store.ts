@@ -112,7 +112,6 @@ export class QueueStore {
   readonly isFork: boolean;
   readonly #names: readonly [keys: NameIndex<number>, ...GroupIndexes];
   readonly #source: Pick<Tables, 'open'>;
-  readonly #tables: readonly [index: SummedTable, values: SummedTable];
 
   /** @param fork For a dry run, the real store, which has state that is not in the tables, and a fork of its catalog. */
   constructor(
@@ -125,11 +124,9 @@ export class QueueStore {
     this.catalog = fork?.catalog ?? new QueueCatalog(table);
     const { counters } = this.catalog;
     const index = new SummedTable(table, counters);
-    const values = new SummedTable(valueTable, counters);
     // A fork is made inside a transaction, where no table can be opened.
     this.#source = { open: (name) => (name === QUEUE_TABLES.index ? table : valueTable) };
-    this.#tables = [index, values];
-    this.values = new JobValues(values);
+    this.values = new JobValues(new SummedTable(valueTable, counters));
     this.index = index;
     this.rules = rules;
     this.locations = new Locations(index, rules.indexesLocations);
@@ -293,7 +290,7 @@ export class QueueStore {
 
   /** Yields the rows of both tables in their stored form. The catalog must have been flushed. */
   *rows(): Iterable<Row> {
-    for (const table of this.#tables) yield* table.rows(null, null);
+    for (const name of Object.values(QUEUE_TABLES)) yield* this.#source.open(name).rows(null, null);
   }
 }
 

@@ -55,7 +55,7 @@ export class SessionTable {
   readonly #dropped = new DroppedReplies();
   /** Set in a dry run. The cache of the base may be newer than the rows. */
   readonly #fork: { readonly base: SessionTable; readonly removed: Set<number> } | null;
-  #count: number;
+  count: number;
 
   /** @param base For a dry run, the sessions that the table starts with. */
   constructor(table: Table, deadlines: ExpiryIndex, base?: SessionTable) {
@@ -63,8 +63,8 @@ export class SessionTable {
     this.#deadlines = deadlines;
     this.#fork = base ? { base, removed: new Set() } : null;
     this.#largeReplies = { bytes: base ? base.#largeReplies.bytes : 0 };
-    this.#count = base?.count ?? 0;
-    if (!base) for (const _ of table.keys(null, null)) this.#count += 1;
+    this.count = base?.count ?? 0;
+    if (!base) for (const _ of table.keys(null, null)) this.count += 1;
   }
 
   /** The size of the cached replies that counts against the quota. */
@@ -85,15 +85,11 @@ export class SessionTable {
     }
   }
 
-  get count(): number {
-    return this.#count;
-  }
-
   open(id: number, ttlMs: number, expiresAt: number): void {
     const replies = new ReplyCache(0, 0, EMPTY, this.#largeReplies);
     this.#cache.set(id, { id, ttlMs, expiresAt, checkAt: expiresAt, replies, isDirty: true });
     this.#deadlines.add({ kind: 'session', id, at: expiresAt });
-    this.#count += 1;
+    this.count += 1;
   }
 
   /** Returns a session, or null. The caller may modify it, and `flush` persists the changes. */
@@ -158,10 +154,9 @@ export class SessionTable {
     this.#deadlines.remove({ kind: 'session', id, at: checkAt });
     this.#cache.delete(id);
     this.#table.remove(u48(id));
-    this.#count -= 1;
+    this.count -= 1;
   }
 
-  /** Removes all sessions. */
   clear(): void {
     this.flush();
     // Load one session at a time, because their cached replies may not fit in memory together.

@@ -79,15 +79,10 @@ export class ExpiryIndex {
 
   /** Returns up to `max` deadlines at or before `now`, earliest first. */
   due(now: number, max: number): readonly Deadline[] {
-    const due: Deadline[] = [];
-    const next = this.next;
-    if (next === null || next > now) return due;
-    const upperBound = encodeDeadline({ kind: 'session', id: 0, at: now + 1 });
-    for (const key of this.#table.keys(null, upperBound)) {
-      due.push(decodeDeadline(key));
-      if (due.length === max) break;
-    }
-    return due;
+    const { next } = this;
+    if (next === null || next > now) return [];
+    const keys = this.#table.keys(null, encodeDeadline({ kind: 'session', id: 0, at: now + 1 }));
+    return Iterator.from(keys).take(max).map(decodeDeadline).toArray();
   }
 }
 
@@ -120,7 +115,8 @@ const NO_KEY = Buffer.alloc(0);
  */
 export class KeyDeadlines {
   readonly #table: Table;
-  #count: number;
+  /** The number of keys with a TTL. The caller persists it in the transaction that changes it. */
+  count: number;
   /** No deadline is earlier. Scans start here, to skip the tombstones of expired keys. */
   #lowerBound = 0;
   /** Whether `#lowerBound` is known to be a deadline. */
@@ -129,17 +125,12 @@ export class KeyDeadlines {
   /** @param count The value of `count` when the table was last written. */
   constructor(table: Table, count: number) {
     this.#table = table;
-    this.#count = count;
-  }
-
-  /** The number of keys with a TTL. The caller persists it in the transaction that changes it. */
-  get count(): number {
-    return this.#count;
+    this.count = count;
   }
 
   /** The earliest deadline, or null if there is none. */
   get next(): number | null {
-    if (this.#count === 0) return null;
+    if (this.count === 0) return null;
     if (!this.#isBoundExact) {
       const [first] = this.#table.keys(encodeKeyDeadline(this.#lowerBound, NO_KEY), null);
       if (!first) return null;
@@ -151,28 +142,23 @@ export class KeyDeadlines {
 
   add(at: number, key: Uint8Array): void {
     this.#table.put(encodeKeyDeadline(at, key), PRESENT);
-    this.#count += 1;
+    this.count += 1;
     this.#lowerBound = Math.min(this.#lowerBound, at);
   }
 
   remove(at: number, key: Uint8Array): void {
     this.#table.remove(encodeKeyDeadline(at, key));
-    this.#count -= 1;
+    this.count -= 1;
     if (at === this.#lowerBound) this.#isBoundExact = false;
   }
 
   /** Returns up to `max` keys whose deadline is at or before `now`, earliest first. */
   due(now: number, max: number): readonly Buffer[] {
-    const due: Buffer[] = [];
-    const next = this.next;
-    if (next === null || next > now) return due;
-    for (const row of this.#table.keys(
-      encodeKeyDeadline(next, NO_KEY),
-      encodeKeyDeadline(now + 1, NO_KEY),
-    )) {
-      if (due.push(row.subarray(KEY_AT)) === max) break;
-    }
-    return due;
+    const { next } = this;
+    if (next === null || next > now) return [];
+    const [from, to] = [encodeKeyDeadline(next, NO_KEY), encodeKeyDeadline(now + 1, NO_KEY)];
+    const rows = Iterator.from(this.#table.keys(from, to)).take(max);
+    return rows.map((row) => row.subarray(KEY_AT)).toArray();
   }
 }
 

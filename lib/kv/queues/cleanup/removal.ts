@@ -30,27 +30,24 @@ export function removeJobs(
   const holder = key && queues.findKeyHolder(queue, key.text);
   const pending = new Set(holder ? [holder.job.id] : ids);
   const waiting: Job[] = [];
-  let removed = 0;
+  let running = 0;
   for (const id of pending) {
     const found = queues.findJob(queue, id);
     // All the named jobs of a claim go at once, so that its row is rewritten only once.
-    if (found?.claim) removed += queues.rules.removeRunning(database, queue, found.claim, pending);
+    if (found?.claim) running += queues.rules.removeRunning(database, queue, found.claim, pending);
     else if (found) {
       queues.lists.removeJob(queue, found.row, id);
       discard(database, queue, [found.job]);
       waiting.push(found.job);
-      removed += 1;
     } else {
       const completed = queues.completed.remove(queue, id);
-      if (completed === null) continue;
-      waiting.push(completed);
-      removed += 1;
+      if (completed) waiting.push(completed);
     }
   }
   queues.rules.eraseValues(database, waiting);
   retrimCompleted(database, queue);
   queues.touch(queue);
-  return { removed };
+  return { removed: running + waiting.length };
 }
 
 /** The lanes of each state, in the order of a purge. Held jobs go first, or they would get the turns of the others. */

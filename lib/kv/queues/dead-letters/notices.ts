@@ -17,17 +17,14 @@ import type {
   NoticeScan,
   Unforwarded,
 } from '../../../storage/queue-hooks.ts';
-import type { Job } from '../job.ts';
-import { groupOf, JOB_BYTES, setExtras } from '../job.ts';
+import { groupOf, JOB_BYTES, type Job, setExtras } from '../job.ts';
 import { createJob, storeJobs } from '../publish/new-jobs.ts';
-import type { Queue } from '../queue.ts';
-import { countStoredBytes, NEW_QUEUE, UNSTORED_FIELDS } from '../queue.ts';
+import { countStoredBytes, NEW_QUEUE, type Queue, UNSTORED_FIELDS } from '../queue.ts';
 import { trimCompleted } from '../retention/completed-retention.ts';
 import { isBeyondKeepDead, TRIM_SLACK, trimDeadLetters } from '../retention/dead-retention.ts';
 import { discard } from '../retention/discard.ts';
 import { dueAfter } from '../runs/scheduling.ts';
-import type { QueueDatabase, QueueStore } from '../store.ts';
-import { allocateJobIds, readWallTime } from '../store.ts';
+import { allocateJobIds, type QueueDatabase, type QueueStore, readWallTime } from '../store.ts';
 import { findCreationError } from '../tables/catalog.ts';
 import { estimateWork } from '../tables/completed-jobs.ts';
 import { countReasonBytes, type ListRow } from '../tables/list-rows.ts';

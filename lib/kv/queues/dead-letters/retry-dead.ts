@@ -84,13 +84,19 @@ export function retryRun(
   database: QueueDatabase,
   queue: Queue,
   dead: ListRow,
-  holder: Pick<FoundJob, 'job' | 'row'>,
+  { job, row }: Pick<FoundJob, 'job' | 'row'>,
   entry: KeyEntry,
 ): boolean {
-  if (!canRepeat(dead.run, holder.job, entry)) return false;
+  if (!canRepeat(dead.run, job, entry)) return false;
   database.queues.lists.remove(queue, dead);
   discard(database, queue, [dead.run]);
-  repeatRun(database, queue, dead.run, holder, entry);
+  // A copy from before cluster version 8 has no tick, so the time of its failure identifies the run.
+  const { tickAt, failedAt } = dead.run.extras;
+  const run = { tickAt: tickAt || failedAt, refunds: countDeliveries(dead.run) };
+  const startedAt = readWallTime(database);
+  if (row === null || hasRunDue(database, row, entry, startedAt))
+    database.queues.keys.update(queue, job.id, entry, { owed: [...entry.owed, run] });
+  else runEarly(database, queue, row, entry, { ...run, startedAt });
   return true;
 }
 
@@ -99,24 +105,4 @@ function canRepeat({ id, extras }: Job, job: Job, { successor, owed }: KeyEntry)
   const isOlderCopy = id > job.id && extras.startedAt === 0;
   const willEnd = successor?.repeat === null;
   return (extras.tickAt > 0 || isOlderCopy) && !willEnd && owed.length < OWED_RUNS_MAX;
-}
-
-function repeatRun(
-  database: QueueDatabase,
-  queue: Queue,
-  dead: Job,
-  { job, row }: Pick<FoundJob, 'job' | 'row'>,
-  entry: KeyEntry,
-): void {
-  // A copy from before cluster version 8 has no tick, so the time of its failure identifies the run.
-  const run = {
-    tickAt: dead.extras.tickAt || dead.extras.failedAt,
-    refunds: countDeliveries(dead),
-  };
-  const startedAt = readWallTime(database);
-  if (row === null || hasRunDue(database, row, entry, startedAt)) {
-    database.queues.keys.update(queue, job.id, entry, { owed: [...entry.owed, run] });
-    return;
-  }
-  runEarly(database, queue, row, entry, { ...run, startedAt });
 }

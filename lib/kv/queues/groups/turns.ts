@@ -15,8 +15,7 @@ import { hasGroup, type Label } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import type { Group, GroupName } from '../tables/job-groups.ts';
-import type { Details, HeldPlace, ListRow } from '../tables/list-rows.ts';
-import { readHeldPlace } from '../tables/list-rows.ts';
+import { type Details, type HeldPlace, type ListRow, readHeldPlace } from '../tables/list-rows.ts';
 import { passGate, refillGate } from './gates.ts';
 
 /** Gives a job that has become due a turn, and returns null. If it must wait, it returns the job's place among the held ones. */

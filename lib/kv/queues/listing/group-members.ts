@@ -87,7 +87,7 @@ function* readSection(
   after: Buffer,
   count: number,
 ): Iterable<Member> {
-  const { groups, lists } = queues;
+  const { groups, lists, locations } = queues;
   if (after[0] === ROW_KINDS.turn) {
     const from = Math.min(readU48BE(after, fieldOffset(1)) + 1, ID_MAX);
     for (const id of groups.listTurns(group, from, count))
@@ -98,23 +98,16 @@ function* readSection(
     return;
   }
   const [owner, place] = after[0] === ROW_KINDS.held ? readHeldPlace(after) : [null, 0];
+  const from = owner === 0 ? group.head : Math.min(place + 1, ID_MAX);
+  const findRow = (id: number): ListRow =>
+    lists.find(queue, locations.findByLastId(id) as Buffer) as ListRow;
   const rows =
     owner === null
-      ? groups
-          .listIndexed(queue, group.name, after, count)
-          .map((id) => findOwnRow(queues, queue, id))
-      : lists.listHeld(
-          queue,
-          [group.number, owner === 0 ? group.head : Math.min(place + 1, ID_MAX)],
-          count,
-        );
+      ? groups.listIndexed(queue, group.name, after, count).map(findRow)
+      : lists.listHeld(queue, [group.number, from], count);
   for (const row of rows)
     yield {
       found: { job: row.run, row, claim: null },
       position: findMemberPosition(group, row.run, row),
     };
-}
-
-function findOwnRow({ lists, locations }: QueueStore, queue: Queue, id: number): ListRow {
-  return lists.find(queue, locations.findByLastId(id) as Buffer) as ListRow;
 }

@@ -209,7 +209,10 @@ function describeJob(database: QueueDatabase, queue: Queue, found: FoundJob): Jo
   const ofRun = {
     shutdowns: job.extras.shutdowns,
     tickAt: nextTick ?? findRunTick(job, entry),
-    replacement: entry && describeSuccessor(database, job, entry),
+    replacement: entry?.successor && {
+      value: database.queues.values.readSuccessor(job.id),
+      ...(entry.successor.repeat && { repeat: entry.successor.repeat }),
+    },
   };
   const details = { ...omitUnset(fields), deliveries: countDeliveries(job), ...omitUnset(ofRun) };
   return database.queues.rules.omitNewerDetails(details);
@@ -224,16 +227,6 @@ function findWallTime({ queues }: QueueDatabase, { run, details: { wallAt } }: L
 
 function omitUnset(fields: object): JobDetails {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value));
-}
-
-function describeSuccessor(
-  { queues }: QueueDatabase,
-  { id }: Job,
-  { successor }: KeyEntry,
-): JobDetails['replacement'] {
-  if (successor === null) return undefined;
-  const { repeat } = successor;
-  return { value: queues.values.readSuccessor(id), ...(repeat && { repeat }) };
 }
 
 /** Returns the tick that the leader has yet to log. A read may compute it, since it need not be deterministic. */

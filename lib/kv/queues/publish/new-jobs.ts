@@ -4,14 +4,11 @@ import type { Key, ParsedOperation } from '../../../protocol/client/operations.t
 import type { Raw } from '../../../protocol/msgpack/raw.ts';
 import { isKeyKept } from '../groups/kept-keys.ts';
 import { joinGroup } from '../groups/turns.ts';
-import type { Job } from '../job.ts';
-import { NO_EXTRAS, setExtras, sliceRun } from '../job.ts';
-import type { Label } from '../labels.ts';
-import { countLabelBytes, hasGroup, LABEL_HEADER_BYTES } from '../labels.ts';
+import { type Job, NO_EXTRAS, setExtras, sliceRun } from '../job.ts';
+import { countLabelBytes, hasGroup, LABEL_HEADER_BYTES, type Label } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import { scheduleTick } from '../repeat/repetition.ts';
-import type { Due } from '../runs/scheduling.ts';
-import { hasDueBacklog, hasPassed, schedule } from '../runs/scheduling.ts';
+import { type Due, hasDueBacklog, hasPassed, schedule } from '../runs/scheduling.ts';
 import type { QueueDatabase } from '../store.ts';
 import type { JobOptions } from '../tables/job-keys.ts';
 import { NO_DETAILS } from '../tables/list-rows.ts';
@@ -107,11 +104,7 @@ function addToTotals(queue: Queue, { labels }: Job, values: readonly Raw[]): voi
 
 export function createJob(
   id: number,
-  {
-    priority,
-    publishedAt,
-    maxAttempts,
-  }: Pick<JobOptions, 'priority' | 'publishedAt' | 'maxAttempts'>,
+  { priority, publishedAt, maxAttempts }: Omit<JobOptions, 'repeat' | keyof Due>,
   labels: readonly Label[] | null,
 ): Job {
   return {

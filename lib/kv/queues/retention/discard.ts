@@ -3,8 +3,7 @@
 import { releaseKey } from '../groups/kept-keys.ts';
 import { leaveGroups } from '../groups/turns.ts';
 import type { Job } from '../job.ts';
-import type { Label } from '../labels.ts';
-import { countLabelBytes } from '../labels.ts';
+import { countLabelBytes, type Label } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import type { QueueDatabase, QueueStore } from '../store.ts';
 import type { KeyEntry } from '../tables/job-keys.ts';

@@ -145,11 +145,8 @@ function returnJobs(run: Run, jobs: readonly Job[], end: LeaseEnd): void {
 /** Makes a job ready again. It keeps the time at which it became ready, which puts it ahead of newer ones. */
 function returnJob({ database, queue }: Run, job: Job): void {
   const held = queue.gateBytes > 0 ? holdBack(database, queue, job, NO_DETAILS) : null;
-  applySuccessor(
-    database,
-    queue,
-    held ?? database.queues.lists.add(queue, findReadyList(job), job),
-  );
+  const row = held ?? database.queues.lists.add(queue, findReadyList(job), job);
+  applySuccessor(database, queue, row);
 }
 
 function delayJob({ database, queue }: Run, job: Job, delayMs: number): void {

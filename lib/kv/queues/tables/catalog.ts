@@ -332,10 +332,7 @@ export class CatalogFork extends QueueCatalog {
   /** The change in the stored size of the queues, compared with the base. */
   get growth(): number {
     const sizeOf = (queue: Queue | null): number => (queue ? countStoredBytes(queue) : 0);
-    let growth = 0;
-    for (const name of this.#usedNames) {
-      growth += sizeOf(this.find(name)) - sizeOf(this.#base.find(name));
-    }
-    return growth;
+    const growthOf = (name: string) => sizeOf(this.find(name)) - sizeOf(this.#base.find(name));
+    return this.#usedNames.values().reduce((sum, name) => sum + growthOf(name), 0);
   }
 }

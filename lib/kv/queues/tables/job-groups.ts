@@ -8,8 +8,7 @@ import type { Claim } from './claims.ts';
 import type { HeldPlace, ListRow } from './list-rows.ts';
 import { readOwner } from './locations.ts';
 import type { NameIndex, NameRows } from './name-index.ts';
-import type { SummedTable } from './rows.ts';
-import { fieldOffset, rowKey } from './rows.ts';
+import { fieldOffset, rowKey, type SummedTable } from './rows.ts';
 
 /** The stored fields of a group, in their order. A group exists only while it has a job. */
 const NEW_GROUP = {

@@ -1,8 +1,7 @@
 import type { Repeat } from '../../../protocol/client/queue-operations.ts';
 import { PRESENT } from '../../engine/store.ts';
 import { readU48BE, u48 } from '../../engine/u48.ts';
-import type { Job } from '../job.ts';
-import { JOB_BYTES } from '../job.ts';
+import { JOB_BYTES, type Job } from '../job.ts';
 import type { Label } from '../labels.ts';
 import type { Queue } from '../queue.ts';
 import type { Counters } from './catalog.ts';

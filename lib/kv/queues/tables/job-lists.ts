@@ -149,7 +149,7 @@ export class JobLists {
     if (head && head.run.count >= limit) return [head];
     const [start, end] = laneRange(queue, lane);
     const range = [bound ?? start, end] as const;
-    return this.#table.firstRows(range, limit, countJobs).map(decodeListRow);
+    return this.#table.firstRows(range, limit, (row) => readRunCount(row.value)).map(decodeListRow);
   }
 
   /** Returns the row with this key, or null if it does not exist or belongs to other lists. */
@@ -366,8 +366,4 @@ function setLowerBound(queue: Queue, { priority }: Job, key: Buffer): void {
   const bounds = [...queue.readyFrom];
   bounds[priority] = key;
   queue.readyFrom = bounds;
-}
-
-function countJobs({ value }: Row): number {
-  return readRunCount(value);
 }

@@ -45,9 +45,9 @@ test('a pipe keeps the frames and the order of messages, however they are divide
   const [near, far] = await openSocketPair();
   const sizes = [[0], [1, 0, 7], [300_000, 8], [0, 0], [65_528], [5]];
   const sent = sizes.map((list, i) => [i, list.map((size) => Buffer.alloc(size, i + 1))] as const);
-  const pipe = new Pipe(near);
+  const pipe = new Pipe(near.ref());
   for (const [socket, frames] of sent) pipe[socket % 2 ? 'sendSoon' : 'send'](socket, frames);
-  const [chunks] = await Promise.all([far.toArray(), pipe.close(60_000)]);
+  const [chunks] = await Promise.all([far.ref().toArray(), pipe.close(60_000)]);
   const bytes = Buffer.concat(chunks);
   for (const step of [3, 8, 65_536]) {
     const [, end] = await openSocketPair();

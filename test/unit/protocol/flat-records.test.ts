@@ -63,7 +63,7 @@ for (const [fast, general, isPortable] of [
       if (packFlat(fields, isPortable) !== null) fastCount += 1;
       return attempt(() => fast(fields)) === attempt(() => general(fields));
     };
-    fc.assert(fc.property(record, isSame), { numRuns: 1000 });
+    void fc.assert(fc.property(record, isSame), { numRuns: 1000 });
     t.true(fastCount > 200 && fastCount < 1000, `${fastCount} records took the fast path`);
   });
 }

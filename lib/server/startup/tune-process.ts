@@ -11,24 +11,17 @@ const TUNE_AFTER_MS = 2000;
 const BUFFER_POOL_BYTES = 8192;
 
 /**
- * A lone job passes through 900 functions, most of them once, so V8's default of 3,000 calls keeps a node
- * slow for long. Lower thresholds for its other compiler would queue so many jobs that memory doubles.
- */
-const OPTIMIZE_SOONER = '--invocation-count-for-turbofan=700';
-
-/**
  * Tunes a process that only runs a node. Call it before the node's modules are imported. An
  * application that runs a node on its own thread keeps its own settings.
  */
 export function tuneProcess(): void {
   Buffer.poolSize = BUFFER_POOL_BYTES;
   // V8 rejects precompiled code once these flags have changed, so they wait until the node has loaded.
-  setTimeout(tuneV8, TUNE_AFTER_MS).unref();
+  setTimeout(tuneCollector, TUNE_AFTER_MS).unref();
   preloadRxjsBundle();
 }
 
-function tuneV8(): void {
-  setFlagsFromString(OPTIMIZE_SOONER);
+function tuneCollector(): void {
   adaptHeapGrowth();
   // The limit that V8 chose during the start lasts until the next full collection, and would let
   // the heap grow fourfold. V8 adds `gc` only to the contexts that are created while its flag is set.

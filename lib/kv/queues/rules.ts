@@ -8,6 +8,7 @@ import { dueAt, findIntervalWait, limitBackoff, scheduleNextRun } from './repeat
 import { handleLeaseEnd } from './settle/interruptions.ts';
 import { dateDeadLetter } from './settle/run-end.ts';
 import { type QueueRules, readWallTime } from './store.ts';
+import { WALL_MARGIN_MS } from './tables/wall-clock.ts';
 import { findEligibleJobs } from './take/take.ts';
 
 type UpgradeRule =
@@ -35,7 +36,10 @@ export const CURRENT_RULES: Omit<QueueRules, UpgradeRule> = {
   },
   dueAfter: ({ now }, delayMs) => ({ readyAt: now + delayMs, wallAt: 0 }),
   dueAt: (database, at) => ({ readyAt: database.now + at - readWallTime(database), wallAt: 0 }),
-  findPublishTime: (database, at) => dueAt(database, Math.max(at, readWallTime(database))),
+  findPublishTime: (database, at) => ({
+    readyAt: dueAt(database, Math.max(at, readWallTime(database))).readyAt,
+    wallAt: database.queues.wallClock.keepIfUncertain(database.now, at + WALL_MARGIN_MS),
+  }),
   followsWallClock: true,
   wallDeadlinesPerEntry: DEADLINES_PER_ENTRY,
   readWallTime: ({ queues, now }) => queues.wallClock.estimate(now) ?? 0,

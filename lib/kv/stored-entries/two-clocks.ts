@@ -77,7 +77,11 @@ export const RETIMING = {
   },
 
   /** The successor of a running job can still have two deadlines. */
-  resolveDue: (database, due) => (due.wallAt > 0 ? toClusterTime(database, due) : due),
+  resolveDue(database, due) {
+    if (due.wallAt === 0) return due;
+    const wallAt = database.queues.wallClock.keepIfUncertain(database.now, due.wallAt);
+    return { readyAt: toClusterTime(database, due).readyAt, wallAt };
+  },
 } satisfies Partial<QueueRules>;
 
 /** Returns the time that the job's record has shown, unless the clock has been set back since. */

@@ -22,6 +22,15 @@ export const NO_DOWNTIME = {
   setBackAt: 0,
 };
 
+function findSetBack({ setBack, setBackAt }: typeof NO_DOWNTIME, now: number): number {
+  return now - setBackAt < SET_BACK_MEMORY_MS ? setBack : 0;
+}
+
+/** Returns whether the estimate of the wall clock may yet be raised without that counting as downtime. */
+export function mayBeBehind(clock: typeof NO_DOWNTIME, now: number): boolean {
+  return clock.doubt > 1 || findSetBack(clock, now) > 0;
+}
+
 /**
  * Compares the estimate of the wall clock at `now` with the range that a majority has confirmed.
  * Returns the new estimate, and the part of its increase that has certainly passed.
@@ -33,7 +42,7 @@ export function followWallClock(
   { earliest, latest }: WallRange,
 ): { readonly wallMs: number; readonly downtime: number } {
   const gap = earliest - estimate;
-  const setBack = now - clock.setBackAt < SET_BACK_MEMORY_MS ? clock.setBack : 0;
+  const setBack = findSetBack(clock, now);
   let [wallMs, downtime] = [estimate, 0];
   if (clock.doubt === 0) wallMs = earliest;
   else if (estimate > latest + WALL_TOLERANCE_MS) {

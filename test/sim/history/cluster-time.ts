@@ -13,10 +13,19 @@ export class ClusterTimeModel {
   #highest = 0;
   #setBack = { ms: 0, at: 0 };
 
+  /** Whether the offset has been confirmed for the first time, or raised, since this was last reset. */
+  isCorrected = false;
+
+  mayBeBehind(now: number): boolean {
+    const isSetBack = this.#setBack.ms > 0 && now - this.#setBack.at < SET_BACK_MEMORY_MS;
+    return this.offset !== null && (isSetBack || this.#highest > this.offset);
+  }
+
   record(logTime: number, earliestMs: number, latestMs: number): void {
     const [low, high, now] = [earliestMs - logTime, latestMs - logTime, logTime + this.downtime];
     if (now - this.#setBack.at >= SET_BACK_MEMORY_MS) this.#setBack.ms = 0;
-    const before = this.offset ?? low;
+    const [before, downtimeBefore] = [this.offset ?? low, this.downtime];
+    this.isCorrected ||= this.offset === null;
     const isCertain = this.#highest === before;
     this.offset = before;
     if (before - high > TOLERANCE_MS) {
@@ -28,6 +37,7 @@ export class ClusterTimeModel {
       this.downtime += Math.max(0, low - this.#highest - returnedMs);
       this.#setBack.ms -= returnedMs;
       this.offset = low;
+      this.isCorrected ||= low - before > this.downtime - downtimeBefore;
     }
     this.#highest = high - this.offset > TOLERANCE_MS ? high : this.offset;
   }

@@ -124,7 +124,12 @@ export class DatabaseModel implements ReplayModel<KvRequest> {
       this.#time.record(this.#now, wallMs, latestWallMs ?? wallMs);
     const { offset } = this.#time;
     const confirmedMs = offset === null ? undefined : this.#now + offset;
-    this.queues.pass(this.clusterTime, hasClusterTime ? confirmedMs : wallMs, expiredLeases);
+    const { isCorrected } = this.#time;
+    this.#time.isCorrected = false;
+    this.queues.pass(this.clusterTime, hasClusterTime ? confirmedMs : wallMs, expiredLeases, {
+      isCorrected,
+      mayBeBehind: this.#time.mayBeBehind(this.clusterTime),
+    });
     const expired = [...this.keys]
       .filter(([, { expiresAt = Number.POSITIVE_INFINITY }]) => expiresAt <= this.clusterTime)
       .sort(([a, x], [b, y]) => Number(x.expiresAt) - Number(y.expiresAt) || byteOrder(a, b));

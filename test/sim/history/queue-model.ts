@@ -68,10 +68,17 @@ export class QueueModel {
   }
 
   /** Applies a clock entry, with the leases that it expires. */
-  pass(now: number, wallMs: number | undefined, expiredLeases: readonly number[]): void {
+  pass(
+    now: number,
+    wallMs: number | undefined,
+    expiredLeases: readonly number[],
+    { isCorrected = true, mayBeBehind = false } = {},
+  ): void {
     const state = this.#state;
     const hasClusterTime = hasFeature(state.version, 'clusterTime');
-    if (hasClusterTime && wallMs !== undefined) retimeOlderJobs(state, now, wallMs);
+    state.mayBeBehind = false;
+    if (hasClusterTime && wallMs !== undefined && isCorrected) retimeOlderJobs(state, now, wallMs);
+    state.mayBeBehind = mayBeBehind;
     const due = listAllJobs(state)
       .filter(({ group, readyAt }) => group !== null && readyAt > state.now && readyAt <= now)
       .sort((a, b) => a.readyAt - b.readyAt || a.id - b.id);

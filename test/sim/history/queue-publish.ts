@@ -38,6 +38,7 @@ import {
   scheduleNextRun,
   scheduleNextTick,
   timeAfter,
+  WALL_MARGIN_MS,
 } from './queue-times.ts';
 
 /** This repeats the figure of the manual, so that a wrong constant in lib/kv is detected. */
@@ -73,7 +74,8 @@ export function publish(state: ModelState, queue: ModelQueue, request: QueueRequ
   if (growth > 0 && countBytes(queue) + growth > queue.options.maxBytes)
     return { ok: false, code: 'QUEUE_FULL' };
   state.queues.set(name, queue);
-  if (found && contents[0]) replaceJob(state, found, contents[0], delayMs);
+  if (found && contents[0])
+    replaceJob(state, found, contents[0], state.mayBeBehind ? due : findDueTime(state, delayMs));
   const ids = found
     ? [found.id]
     : contents.map((it, i) => addJob(state, queue, it, findLabels(request, i), due));
@@ -85,6 +87,8 @@ export function publish(state: ModelState, queue: ModelQueue, request: QueueRequ
 /** Jobs with a group that name a time become due together with the first job that waits for that time. */
 function findPublishTime(state: ModelState, request: QueueRequest, delayMs: number): DueTime {
   const due = findDueTime(state, delayMs);
+  if (request.at !== undefined && state.mayBeBehind)
+    return { ...due, wallAt: request.at + WALL_MARGIN_MS };
   if (request.at === undefined || !(request.group ?? request.groups) || due.wallAt === 0)
     return due;
   const [first] = [...state.queues.values()]
@@ -172,8 +176,8 @@ export function supersedeDeadLetters(queue: ModelQueue, job: ModelJob): void {
   for (const other of listJobs(queue)) other.isSuperseded ||= other.isDead && other.key === job.key;
 }
 
-function replaceJob(state: ModelState, job: ModelJob, content: JobContent, delayMs: number): void {
-  const replacement = { ...content, ...findDueTime(state, delayMs) };
+function replaceJob(state: ModelState, job: ModelJob, content: JobContent, due: DueTime): void {
+  const replacement = { ...content, ...due };
   if (job.holder) job.successor = replacement;
   else replaceWaitingJob(state, job, replacement);
   if (!job.holder && job.key !== null) countEvent(state, 'waitingJobReplaced');

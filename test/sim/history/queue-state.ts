@@ -189,6 +189,8 @@ export type ModelState = {
   now: number;
   /** The last recorded wall clock minus the log time of that record, or null. */
   wallOffsetMs: number | null;
+  /** Whether that offset may yet be raised. A job with `at` then keeps a deadline on the wall clock. */
+  mayBeBehind: boolean;
   /** The last recorded wall clock, or 0. */
   wallMs: number;
   /** True from a restore until a job ID has skipped ahead. */
@@ -243,6 +245,7 @@ export function createState(): ModelState {
     version: 0,
     now: 0,
     wallOffsetMs: null,
+    mayBeBehind: false,
     wallMs: 0,
     isRestored: false,
     noticeRoom: Number.POSITIVE_INFINITY,

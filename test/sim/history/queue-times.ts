@@ -58,7 +58,10 @@ function toSingleTime(state: ModelState, due: DueTime): DueTime {
   if (due.wallAt === 0 || !hasFeature(state.version, 'clusterTime')) return due;
   const byWallClock = due.wallAt - WALL_MARGIN_MS - Number(state.wallOffsetMs);
   const wasSetBack = byWallClock > due.readyAt + WALL_TOLERANCE_MS;
-  return { readyAt: wasSetBack ? due.readyAt : byWallClock, wallAt: 0 };
+  return {
+    readyAt: wasSetBack ? due.readyAt : byWallClock,
+    wallAt: state.mayBeBehind ? due.wallAt : 0,
+  };
 }
 
 /** Gives each job of an earlier version a single time, before the time advances to `now`. Overdue ones go first. */

@@ -9,7 +9,7 @@ import { type ListRow, NO_DETAILS } from '../tables/list-rows.ts';
 /** The limit up to which a backoff doubles. If the backoff of a queue is longer, it stays the same. */
 export const BACKOFF_MS_MAX = 3_600_000;
 
-/** When a job becomes ready. Only the rules before cluster version 11 set `wallAt`. */
+/** When a job becomes ready. `wallAt` is usually 0 (tables/wall-clock.ts). */
 export type Due = Pick<JobOptions, 'readyAt' | 'wallAt'>;
 
 /** Returns the time at which a period has certainly passed, although no clock entry precedes its start. */

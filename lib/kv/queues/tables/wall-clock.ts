@@ -1,11 +1,11 @@
 import { CLOCK_STEP_MS, WALL_TOLERANCE_MS, type WallRange } from '../../../raft/log-clock.ts';
 import type { Row } from '../../engine/store.ts';
 import { readU48BE, u48 } from '../../engine/u48.ts';
-import { followWallClock } from '../../time/downtime.ts';
+import { followWallClock, mayBeBehind } from '../../time/downtime.ts';
 import type { Counters } from './catalog.ts';
 import { fieldOffset, rowKey, rowRange, type SummedTable } from './rows.ts';
 
-/** The margin in the deadline of a job from before cluster version 11. */
+/** The margin in the deadline of a job. */
 export const WALL_MARGIN_MS = CLOCK_STEP_MS + WALL_TOLERANCE_MS;
 
 /** Stands for a job ID in the deadline at which a queue removes completed jobs (completed-retention.ts). */
@@ -20,7 +20,8 @@ export type WallDeadline = {
 
 /**
  * Converts between cluster time and the wall clock, and stores the deadlines of `keepDead` and
- * `keepCompleted`, which use recorded times. Only jobs from before cluster version 11 have one too.
+ * `keepCompleted`, which use recorded times. A job has one if it is from before cluster version 11, or
+ * got its `at` while the estimate may have been behind. It is retimed when the estimate is raised.
  *
  *     wallDeadline    u48 epoch ms    u48 0 or 2^48-1    u48 queue ID      ─►  u48 queue ID
  *     wallDeadline    u48 epoch ms    u48 ID of the last job of the run    ─►  u48 queue ID
@@ -47,7 +48,7 @@ export class WallClock {
     return this.#counters.doubt > 0;
   }
 
-  /** Whether clock entries are giving the jobs of earlier versions a single time. */
+  /** Whether clock entries are giving the jobs with a deadline a single time. */
   get isRetiming(): boolean {
     return this.isConfirmed && this.#counters.retimedUntil !== 1;
   }
@@ -65,12 +66,20 @@ export class WallClock {
 
   /** Applies the wall clock of a clock entry, if it has one, and returns the downtime that it reveals. */
   follow(now: number, range: WallRange | null): number {
-    const estimate = this.estimate(now) ?? 0;
+    const [estimate, wasConfirmed] = [this.estimate(now) ?? 0, this.isConfirmed];
     const { wallMs = estimate, downtime = 0 } = range
       ? followWallClock(this.#counters, now, estimate, range)
       : {};
-    if (this.isConfirmed) this.record(now + downtime, wallMs);
+    if (!this.isConfirmed) return downtime;
+    this.record(now + downtime, wallMs);
+    if (!wasConfirmed || wallMs > estimate + downtime)
+      this.#counters.retimedUntil = this.hasDeadlines ? 0 : 1;
     return downtime;
+  }
+
+  /** Returns the deadline that a job needs besides its cluster time, or 0 if the estimate is certain. */
+  keepIfUncertain(now: number, wallAt: number): number {
+    return mayBeBehind(this.#counters, now) ? wallAt : 0;
   }
 
   /** Estimates the wall clock at a cluster time. Returns null if none was ever recorded. */

@@ -15,6 +15,8 @@ import { expect, expectEqual, type Scenario, startCluster } from '../scenario.ts
 const DAY_MS = 86_400_000;
 const HOUR_MS = 3_600_000;
 const OUTAGE_MS = 8000;
+/** A node reads the clocks of its peers at least this often. */
+const CLOCK_POLL_MS = 11_000;
 /** A TTL has a margin of 100 ms, and a message or a sync takes about 2 ms. */
 const SLACK_MS = 150;
 /** The uncertainty of a clock that was read over the network. */
@@ -204,7 +206,24 @@ async function stepAllClocks(seed: number): Promise<void> {
     expectEqual((await run.send({ op: 'get', key: 'key' })).found, false, 'the key after a sleep');
     await run.send({ op: 'lease.keep', lease });
     run.cluster.checkHistory();
+    await publishWhileSetBack(seed, size);
   }
+}
+
+/** A publisher with the right time names one that the cluster takes for tomorrow. */
+async function publishWhileSetBack(seed: number, size: number): Promise<void> {
+  const run = await TimeRun.start(size, seed);
+  await run.queue('configure', { maxAttempts: 2 });
+  run.setClock(run.cluster.ids, -DAY_MS);
+  await run.cluster.run(CLOCK_POLL_MS);
+  const dueAt = Math.ceil(run.cluster.now) + 2 * CLOCK_POLL_MS;
+  await run.queue('publish', { values: [1], at: EPOCH_MS + dueAt });
+  run.setClock(run.cluster.ids, 0);
+  await run.cluster.run(dueAt - SLACK_MS - run.cluster.now);
+  expectEqual((await run.queue('info')).ready, 0, 'the ready jobs before their time');
+  await run.cluster.run(2 * SLACK_MS);
+  expectEqual((await run.queue('info')).ready, 1, 'the ready jobs after the clocks have returned');
+  run.cluster.checkHistory();
 }
 
 /** The period in which a job is known to have become due. It is a single time for an `at` in the future. */

@@ -22,6 +22,7 @@ export const CLUSTER_TIME = {
     followWallClock: (follow, clock, ...args) =>
       follow(Object.assign(clock, { setBack: 0 }), ...args),
   }),
+  'at-ignores-the-return-of-the-clocks': replace(downtimeModule, { mayBeBehind: () => false }),
   'offset-follows-every-record': replace(downtimeModule, {
     followWallClock: (follow, clock, now, estimate, range) =>
       patch(follow(clock, now, estimate, range), { wallMs: range.earliest }),

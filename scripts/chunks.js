@@ -12,7 +12,8 @@ const COMMON = {
   child: ['streams/embed/node-main.js'],
   cli: ['lib/cli/run-command.js'],
   client: ['lib/client/client.js'],
-  request: commands('request'),
+  // Most other commands need these exit codes, which would take a file of their own.
+  request: [...commands('request'), 'lib/cli/exit-codes.js'],
   node: ['streams/embed/run-embedded.js', 'streams/startup/run-member.js'],
   // These read a node's files, and would otherwise load the whole node and RxJS with its storage.
   tools: commands('doctor', 'log', 'restore'),

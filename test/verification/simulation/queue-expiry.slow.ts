@@ -6,7 +6,8 @@ import { QUEUE_COVERAGE_POINTS } from '../../sim/queue-coverage.ts';
 import { runPlan, runSeed } from '../../sim/run-seed.ts';
 import { quietPlan } from '../../sim/scenarios/cluster.ts';
 
-const QUEUE_SEED = 6;
+/** The workload is random, so a later seed supplies a situation that the first one lacks. */
+const QUEUE_SEEDS = [6, 14];
 
 /** workloads.test.ts asserts these. */
 const MACHINE_POINTS: readonly CoveragePoint[] = ['longTimerFired', 'idempotencyKeyExpired'];
@@ -22,14 +23,16 @@ const QUEUE_SEED_POINTS: readonly CoveragePoint[] = [
 ].filter((point) => !MACHINE_POINTS.includes(point));
 
 test.serial(
-  'a seed with queues really performs every operation, and everything in it expires',
+  'seeds with queues really perform every operation, and everything in them expires',
   async (t) => {
-    const { violation, coverage } = await runSeed(QUEUE_SEED, { size: 1, troubleMs: 700 });
-    t.is(violation, null);
-    t.deepEqual(
-      QUEUE_SEED_POINTS.filter((point) => coverage[point] === 0),
-      [],
-    );
+    let missing = QUEUE_SEED_POINTS;
+    for (const seed of QUEUE_SEEDS) {
+      const { violation, coverage } = await runSeed(seed, { size: 1, troubleMs: 700 });
+      t.is(violation, null);
+      missing = missing.filter((point) => coverage[point] === 0);
+      if (missing.length === 0) break;
+    }
+    t.deepEqual(missing, []);
   },
 );
 

@@ -34,6 +34,8 @@ const STANDBY_LOCK_POLL_MS = 5;
 /** The end of the holder normally closes the connection, so these polls are only a safeguard. */
 const IDLE_LOCK_POLL_MS = 1000;
 
+/** The node has ended by itself, must stop with its caller, or must restart with other options. */
+type Change = 'ended' | 'stop' | 'restart';
 type Started = { readonly own: OwnNode; readonly options: ResolvedOptions };
 
 /** Resolves once the caller runs the node, or has reached the one that another caller runs. */
@@ -83,6 +85,7 @@ class SharedNode implements NodeControl {
   /** True from a takeover that failed with this caller's options until the next start. */
   #isFallback = false;
   #lacksKeys = false;
+  #isRemoved = false;
   /** The number of polls for which the directory has been free, but claimed by another caller. */
   #deferredPolls = 0;
   /** The number of polls at which this caller has asked for a handover. */
@@ -114,15 +117,17 @@ class SharedNode implements NodeControl {
     return this.#own === null;
   }
 
-  async stop(options: { readonly isRemoved: boolean }): Promise<void> {
+  async stop({ isRemoved }: { readonly isRemoved: boolean }): Promise<void> {
+    this.#isRemoved ||= isRemoved;
     this.#stopping.abort();
     this.#poll.wake();
-    if (this.#own && !options.isRemoved) await this.#succession.announceLeaving();
-    await this.#own?.stop(options);
     await this.closed.catch(() => {}); // The caller awaits `closed` for the error.
   }
 
-  /** A failure of its own node ends a caller's use, so a node that keeps failing ends each in turn. */
+  /**
+   * A failure of its own node ends a caller's use, so a node that keeps failing ends each in turn. Only
+   * this loop holds flags, because one that outlasted it would mislead the other callers for good.
+   */
   async #use(run: RunNode): Promise<void> {
     const { signal } = this.#stopping;
     try {
@@ -133,12 +138,16 @@ class SharedNode implements NodeControl {
         const started = await this.#start(run, lock).catch((error) => this.#fallBack(error));
         if (started === null) continue;
         const { own } = started;
-        const mustRestart = !signal.aborted && (await this.#waitForChange(started));
-        if (mustRestart && this.#claim.isHeldByOther()) await this.#succession.announceLeaving();
-        if (mustRestart) this.#own = null;
-        await own.stop({ isRemoved: false });
+        const change = await this.#waitForChange(started);
+        const mayHaveSuccessor =
+          change === 'stop'
+            ? !this.#isRemoved
+            : change === 'restart' && this.#claim.isHeldByOther();
+        if (mayHaveSuccessor) await this.#succession.announceLeaving();
+        if (change === 'restart') this.#own = null;
+        await own.stop({ isRemoved: this.#isRemoved });
         await own.closed;
-        if (!mustRestart || signal.aborted) return;
+        if (change !== 'restart' || signal.aborted) return;
         this.#offer.release();
         this.#succession.release();
       }
@@ -240,19 +249,18 @@ class SharedNode implements NodeControl {
     return this.#shared.resolve(!this.#hasSeenHolder, this.#isFallback);
   }
 
-  /** Returns true once the node must restart with other options, or false once it has ended. */
-  #waitForChange({ own: { closed }, options }: Started): Promise<boolean> {
-    let timer: NodeJS.Timeout;
-    return new Promise<boolean>((resolve, reject) => {
-      closed.then(() => resolve(false), reject);
-      let sightings = 0;
-      timer = setInterval(() => {
-        this.#requireKeys();
-        // A caller also holds the claim for a moment to check its options, which may be unusable.
-        sightings = this.#offer.isHeld && this.#claim.isHeldByOther() ? sightings + 1 : 0;
-        if (sightings === 2 || this.#shared.canTurnKeysOff(options)) resolve(true);
-      }, HANDOVER_POLL_MS);
-    }).finally(() => clearInterval(timer));
+  async #waitForChange({ own: { closed }, options }: Started): Promise<Change> {
+    const { promise, resolve, reject } = Promise.withResolvers<Change>();
+    closed.then(() => resolve('ended'), reject);
+    using _listener = addAbortListener(this.#stopping.signal, () => resolve('stop'));
+    let sightings = 0;
+    using _timer = setInterval(() => {
+      this.#requireKeys();
+      // A caller also holds the claim for a moment to check its options, which may be unusable.
+      sightings = this.#offer.isHeld && this.#claim.isHeldByOther() ? sightings + 1 : 0;
+      if (sightings === 2 || this.#shared.canTurnKeysOff(options)) resolve('restart');
+    }, HANDOVER_POLL_MS);
+    return await promise;
   }
 
   async #waitForLock(): Promise<number> {

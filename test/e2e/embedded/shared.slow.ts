@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
 import { connect } from '../../../lib/client/client.ts';
+import { FileFlag } from '../../../lib/server/embed/file-flag.ts';
+import { LEAVING_FILE } from '../../../lib/storage/data-dir/file-names.ts';
 import { type ReplicateOptions, SILENT, startNode } from '../../../streams/index.ts';
 import { startProcess } from '../../integration/cli/process.ts';
 import { PATIENT, planCluster } from '../../integration/machine/embedding.ts';
@@ -114,6 +116,23 @@ test('when the node is killed, its caller gets the failure and another one takes
   for (const pid of listChildren(process.pid)) process.kill(pid, 'SIGKILL');
   await t.throwsAsync(first.closed, { message: /killed with SIGKILL/ });
   t.like(await second.client.get('a', PATIENT), { value: 1 });
+});
+
+test('a caller that stops after the failure of its node leaves the next holder in peace', async (t) => {
+  const { common } = await planCluster(t);
+  const start = () => startNode({ ...common, shared: true });
+  const first = await start();
+  await using second = await start();
+  await using _third = await start();
+  for (const pid of listChildren(process.pid)) process.kill(pid, 'SIGKILL');
+  await t.throwsAsync(first.closed);
+  await second.client.put('a', 1, PATIENT);
+  await t.throwsAsync(first.stop());
+  t.false(new FileFlag(join(common.data, '1'), LEAVING_FILE).isHeldByOther({ isShared: true }));
+  const nodes = listChildren(process.pid);
+  await using restarted = await start();
+  t.like(await restarted.client.get('a', PATIENT), { value: 1 });
+  t.deepEqual([nodes.length, listChildren(process.pid)], [1, nodes]);
 });
 
 testIf(canUnshare, 'unshare and Python', { isSerial: true })(

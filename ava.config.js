@@ -9,7 +9,7 @@ delete process.env.RAFTMQ_SECRET;
 /** Test files are listed from their sources, so that stale output of a deleted test does not run. */
 function listFiles() {
   return readdirSync('test', { recursive: true, encoding: 'utf8' })
-    .filter((path) => /\.(test|slow|long)\.ts$/.test(path))
+    .filter((path) => /\.(test|slow|alone|long)\.ts$/.test(path))
     .map((path) => `dist/test/${path.replaceAll('\\', '/').replace(/\.ts$/, '.js')}`);
 }
 
@@ -65,7 +65,7 @@ const place = (file) => {
   return found === -1 ? LONGEST.length : found;
 };
 
-const IS_SLOW = process.argv.some((arg) => /\.(slow|long)\./.test(arg));
+const IS_SLOW = process.argv.some((arg) => /\.(slow|alone|long)\./.test(arg));
 
 export default {
   files: selectFiles(),

@@ -14,6 +14,7 @@ const ava = (kind) => `npm run -s build && exec ava 'dist/test/**/*.${kind}.js' 
 const COMMANDS = {
   check: {
     all: node('dist/test/verification/release/main.js'),
+    alone: `${ava('alone')} --concurrency 1`,
     calls: node('dist/test/verification/call-costs/main.js'),
     coverage: [
       'node scripts/compile.js --unbundled',

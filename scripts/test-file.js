@@ -27,7 +27,7 @@ function findTests(name) {
     ? readdirSync(source, { recursive: true, encoding: 'utf8' })
         .filter((file) => file.endsWith('.test.ts'))
         .map((file) => join(source, file))
-    : [source].filter((file) => stats && /\.(test|slow|long)\.ts$/.test(file));
+    : [source].filter((file) => stats && /\.(test|slow|alone|long)\.ts$/.test(file));
   if (files.length === 0) exitWithUsage(`${name} is neither a test file nor a folder of *.test.ts`);
   return files.map((file) => file.replaceAll('\\', '/'));
 }

@@ -1,5 +1,5 @@
 /**
- * A service that sets no option, for rolling.slow.ts. It prints each job that it publishes, starts and
+ * A service that sets no option, for rolling.alone.ts. It prints each job that it publishes, starts and
  * finishes. Whatever goes wrong appears on standard error.
  */
 import { once } from 'node:events';

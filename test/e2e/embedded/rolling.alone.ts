@@ -1,4 +1,7 @@
-/** Rolling deployments with default options, under the load of rolling-service.ts. */
+/**
+ * Rolling deployments with default options, under the load of rolling-service.ts. A follower rightly
+ * warns about a leader that gets no CPU time for 300 ms, so no other test may run beside these.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

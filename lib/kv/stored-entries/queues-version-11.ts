@@ -1,11 +1,11 @@
 import { errorReply } from '../../protocol/client/request.ts';
 import { DEADLINES_PER_ENTRY, ROWS_PER_ENTRY } from '../queues/cleanup/cleanup.ts';
+import { RETIMING } from '../queues/cleanup/retiming.ts';
 import { CURRENT_RULES } from '../queues/rules.ts';
 import type { QueueRules } from '../queues/store.ts';
 import { indexOlderGroups } from './group-upgrade.ts';
 import { indexOlderJobs } from './location-upgrade.ts';
 import { listOlderRepeatingJobs } from './repeating-upgrade.ts';
-import { RETIMING } from './two-clocks.ts';
 
 const UPGRADING = errorReply(
   'NOT_READY',

@@ -75,7 +75,7 @@ const NEW_COUNTERS = {
   /** No deadline of a gate is before this time (group-gates.ts). It is 0 if there is none. */
   gateDueAt: 0,
   ...NO_DOWNTIME,
-  /** No job with an earlier deadline on the wall clock is left (two-clocks.ts). It is 1 once none is. */
+  /** No job with an earlier deadline on the wall clock is left (retiming.ts). It is 1 once none is. */
   retimedUntil: 0,
 };
 const COUNTER_FIELDS_MIN = 5;

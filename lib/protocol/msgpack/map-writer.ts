@@ -55,13 +55,9 @@ export class MapWriter {
   }
 
   #name(name: string): Buffer {
-    const bytes = this.#bytes;
-    let at = this.#at;
-    bytes[at++] = 0xa0 | name.length;
-    for (let i = 0; i < name.length; i += 1) bytes[at++] = name.charCodeAt(i);
-    this.#at = at;
+    this.#at = writeName(this.#bytes, this.#at, name);
     this.#count += 1;
-    return bytes;
+    return this.#bytes;
   }
 }
 
@@ -85,6 +81,17 @@ export class ListWriter {
     return this;
   }
 
+  /** Starts an item that is a map of up to 15 fields, each of which is a `field` and a value. */
+  record(count: number): this {
+    this.#bytes[this.#at++] = 0x80 | count;
+    return this;
+  }
+
+  field(name: string): this {
+    this.#at = writeName(this.#bytes, this.#at, name);
+    return this;
+  }
+
   number(value: number | null): this {
     if (value === null) this.#bytes[this.#at++] = 0xc0;
     else this.#at = writeNumber(this.#bytes, this.#at, value);
@@ -97,6 +104,14 @@ export class ListWriter {
     return this;
   }
 
+  /** Writes a string of up to 65,535 bytes. */
+  text(value: string): this {
+    const length = this.#bytes.write(value, this.#at + 3);
+    this.#bytes[this.#at] = 0xda;
+    this.#at = this.#bytes.writeUInt16BE(length, this.#at + 1) + length;
+    return this;
+  }
+
   encoded(value: Uint8Array): this {
     this.#bytes.set(value, this.#at);
     this.#at += value.length;
@@ -106,6 +121,12 @@ export class ListWriter {
   finish(): Buffer {
     return this.#bytes.subarray(0, this.#at);
   }
+}
+
+function writeName(bytes: Buffer, at: number, name: string): number {
+  bytes[at] = 0xa0 | name.length;
+  for (let i = 0; i < name.length; i += 1) bytes[at + 1 + i] = name.charCodeAt(i);
+  return at + 1 + name.length;
 }
 
 function writeNumber(bytes: Buffer, at: number, value: number): number {

@@ -12,9 +12,10 @@ test('encodePlainJobs decodes like packPortable, at every width of a number', (t
       attempt: 1 + 100 * i,
       publishedAt: id,
       ...(i % 2 === 0 && { delivery: id }),
+      ...(i % 3 === 0 && { key: '€'.repeat(1 + 50 * i), group: '€' }),
       value: new Raw(pack('x'.repeat(9 ** (i % 6)))),
     };
   });
-  for (const some of [[], jobs])
+  for (const some of [[], jobs, ...jobs.map((job) => [job])])
     t.deepEqual(unpack(encodePlainJobs(some).bytes), unpack(packPortable(some)));
 });

@@ -79,6 +79,10 @@ export class JobValues {
     let shared: { readonly id: number; readonly row: Buffer } | null = null;
     return jobs.map(({ id, slot, rowJobs }) => {
       if (rowJobs === 1) return new Raw(Buffer.from(this.#table.require(valueKey(id, SINGLE))));
+      // Copying the whole row pays only for several jobs.
+      const piece = jobs.length === 1 ? this.#table.require(pieceKey(id - slot, 0)) : null;
+      if (piece && offsetOf(piece, rowJobs, slot + 1) <= piece.length)
+        return new Raw(Buffer.from(valueAt(piece, rowJobs, slot).bytes));
       if (shared?.id !== id - slot)
         shared = { id: id - slot, row: this.#readRow(id - slot, rowJobs) };
       return valueAt(shared.row, rowJobs, slot);

@@ -1,6 +1,7 @@
 import type { Observable, OperatorFunction } from 'rxjs';
 import type { Input } from '../lib/raft/input.ts';
 import { recordBytes } from '../lib/raft/log/entry.ts';
+import { isSoleMember } from '../lib/raft/membership/quorum.ts';
 import type { LogWrite, Output } from '../lib/raft/output.ts';
 import type { RaftContext } from '../lib/server/context.ts';
 import type { LogStore } from '../lib/storage/log-store.ts';
@@ -43,8 +44,8 @@ export function groupCommit(
         raftMetrics?.syncs.add(clock.now() - startedAt);
         return durableOutputs;
       };
-      const isAlone = outputs[0]?.status.configuration.members.length === 1;
-      return log.commit(writes, isAlone)?.then(onSynced) ?? onSynced();
+      const { configuration, id } = (outputs[0] as Output).status;
+      return log.commit(writes, isSoleMember(configuration, id))?.then(onSynced) ?? onSynced();
     },
     PENDING_MAX,
     { weightOf: writeBytes, weightMax: BATCH_BYTES_MAX },

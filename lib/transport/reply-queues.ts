@@ -3,7 +3,7 @@ import type { Router } from 'zeromq';
 import { partitionBySize } from '../protocol/client/multi-request.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
 import { CollectionTrigger } from './collection-trigger.ts';
-import type { ClientRoute } from './network.ts';
+import { type ClientRoute, toRouteKey } from './network.ts';
 import { ReplyBudget } from './reply-budget.ts';
 import { detach, totalLength } from './retained-bytes.ts';
 import { insertMarker, SentMessages } from './sent-messages.ts';
@@ -71,9 +71,9 @@ export class ReplyQueues {
   }
 
   /** See `Network.toClient`. */
-  send({ route, envelope }: ClientRoute, replies: readonly Uint8Array[]): void {
+  send(client: ClientRoute, replies: readonly Uint8Array[]): void {
     if (this.#socket.closed || replies.length === 0) return;
-    const backlog = this.#backlogOf(route.toString('latin1'));
+    const [{ route, envelope }, backlog] = [client, this.#backlogOf(toRouteKey(client))];
     const { isScarce } = this.#budget;
     // A REQ socket accepts only one message.
     if (envelope.length > 0 || (!isScarce && replies.length <= MESSAGE_FRAMES_MAX)) {
@@ -96,7 +96,7 @@ export class ReplyQueues {
   /** See `Network.isSlowClient`. */
   isSlow(client: ClientRoute, unsentBytes: number, resultBytes = 0): boolean {
     if (this.#budget.isAmple(unsentBytes)) return false;
-    const key = client.route.toString('latin1');
+    const key = toRouteKey(client);
     const backlog = this.#backlogs.get(key);
     const bytes = (backlog?.bytes ?? 0) + unsentBytes;
     if (this.#budget.allows(key, bytes, resultBytes)) return false;

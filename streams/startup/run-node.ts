@@ -8,6 +8,7 @@ import {
 } from '../../lib/diagnostics/recorder/recorder.ts';
 import type { Input } from '../../lib/raft/input.ts';
 import { enabledVersion, supportedVersion } from '../../lib/raft/membership/cluster-version.ts';
+import { isSoleMember } from '../../lib/raft/membership/quorum.ts';
 import type { Output } from '../../lib/raft/output.ts';
 import type { RaftStatus } from '../../lib/raft/state/status.ts';
 import type { Member, NodeId } from '../../lib/raft/types.ts';
@@ -328,14 +329,10 @@ async function resolveEndpoints(
   if (!source) throw unknownNodeError(config, id);
   const { peer, client, events } = source;
   const endpoints = { peer, client, events };
-  if (mayMove && isAlone(members, id))
+  // Only the log knows whether a cluster has grown. Other members need the address to stay.
+  if (mayMove && isSoleMember({ members }, id))
     return await keepOrChooseEndpoints(endpoints, config.listen.host);
   return { endpoints, release: () => {} };
-}
-
-/** Only the log knows whether a cluster has grown. Other members need the address and the key to stay. */
-function isAlone(members: readonly Member[], id: NodeId): boolean {
-  return members.length === 1 && findMember(members, id) !== null;
 }
 
 /** Returns the node's keyring, and what its directory records about that. */
@@ -346,7 +343,7 @@ function openAccess(
   endpoints: Endpoints,
 ) {
   const { config, id, logger, mayOwnKey } = options;
-  const hasOwnKey = mayOwnKey && !config.access.keys && isAlone(members, id);
+  const hasOwnKey = mayOwnKey && !config.access.keys && isSoleMember({ members }, id);
   const ownKey = hasOwnKey ? ensureOwnKey(path) : null;
   if (ownKey === null) checkNotExposed(options, endpoints);
   const keyringWatcher = KeyringWatcher.read(options, logger, ownKey);

@@ -71,6 +71,11 @@ export function isMember(configuration: Configuration, id: NodeId): boolean {
   return isVoter(configuration, id) || configuration.learners.includes(id);
 }
 
+/** Returns true if `id` has no peers, not even a learner. */
+export function isSoleMember({ members }: Pick<Configuration, 'members'>, id: NodeId): boolean {
+  return members.length === 1 && members[0]?.id === id;
+}
+
 /** Returns the voters of both halves of the configuration, without duplicates. */
 export function votersOf(configuration: Configuration): readonly NodeId[] {
   const { voters, outgoing } = configuration;

@@ -5,7 +5,7 @@ import type { Request } from '../../protocol/client/request.ts';
 import { readString } from '../../protocol/msgpack/scan.ts';
 import { asBuffer } from '../../protocol/msgpack/walk.ts';
 import type { Millis } from '../../raft/types.ts';
-import type { ClientRoute } from '../../transport/network.ts';
+import { type ClientRoute, toRouteKey } from '../../transport/network.ts';
 import { Timer } from '../common/timer.ts';
 import type { ServiceContext } from '../context.ts';
 import { isBuiltIn } from '../requests/built-in.ts';
@@ -85,7 +85,7 @@ export class AuditLog {
     const empty = { fields: { op, client }, linesBySource: new Map(), lines: 0, suppressed: 0 };
     const tally = this.#tallies.getOrInsert(JSON.stringify([op, client]), empty);
     // Without authentication, only their connections distinguish clients.
-    const source = address ?? route.route.toString('latin1');
+    const source = address ?? toRouteKey(route);
     const lines = tally.linesBySource.get(source) ?? 0;
     if (lines >= LINES_MAX.source || tally.lines >= LINES_MAX.key) {
       tally.suppressed += 1;

@@ -5,7 +5,7 @@ import {
 } from '../../protocol/client/multi-request.ts';
 import { SESSION_WINDOW } from '../../protocol/client/request.ts';
 import { MESSAGE_DEPTH_MAX, valueEnd } from '../../protocol/msgpack/walk.ts';
-import type { ClientMessage } from '../../transport/network.ts';
+import { type ClientMessage, toRouteKey } from '../../transport/network.ts';
 
 /**
  * A burst ends once it reaches one of these limits, which bounds the size of a turn. A larger message
@@ -82,7 +82,7 @@ export class IntakeQueue {
   }
 
   #enqueue(message: ClientMessage): boolean {
-    const key = message.client.route.toString('latin1');
+    const key = toRouteKey(message.client);
     const queue = this.#queues.get(key) ?? { messages: [], parts: [], bytes: 0 };
     if (this.#bytes >= QUEUE_BYTES_MAX && queue.bytes >= RESERVED_BYTES) return false;
     const bytes = sizeOf(message);

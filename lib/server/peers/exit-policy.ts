@@ -1,6 +1,6 @@
 import type { ClusterInfo, PeerRejection } from '../../protocol/peer/handshake.ts';
 import { enabledVersion } from '../../raft/membership/cluster-version.ts';
-import { isQuorum } from '../../raft/membership/quorum.ts';
+import { isQuorum, isSoleMember } from '../../raft/membership/quorum.ts';
 import { committedConfiguration } from '../../raft/state/configurations.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Index, Millis, NodeId } from '../../raft/types.ts';
@@ -114,8 +114,7 @@ export class ExitPolicy {
    */
   #checkFormerCluster(report: ClusterInfo): void {
     const { clusterIds, addressBook, identity, stateMachine, logger } = this.#context;
-    const { members } = addressBook.status.configuration;
-    const isAlone = members.length === 1 && members[0]?.id === identity.node;
+    const isAlone = isSoleMember(addressBook.status.configuration, identity.node);
     if (!isAlone || !clusterIds.expectsOtherIncarnation(report) || isBackup(clusterIds.origin))
       return;
     if (report.hasLeader && stateMachine.rev === 0) {

@@ -1,6 +1,6 @@
 import type { Reply, Request } from '../../protocol/client/request.ts';
 import type { Raw } from '../../protocol/msgpack/raw.ts';
-import type { ClientRoute } from '../../transport/network.ts';
+import { type ClientRoute, toRouteKey } from '../../transport/network.ts';
 import type { Clock } from '../common/clock.ts';
 
 /** A client sends about one mark a second, and asks for it within a few seconds. */
@@ -9,8 +9,6 @@ export const MARKS_KEPT = 16_384;
 const MARK_BYTES_MAX = 9;
 /** A shorter message is only a few packets, so it does not explain a silent connection. */
 const LARGE_REPLY_BYTES = 4096;
-
-type Route = Pick<ClientRoute, 'route'>;
 
 /**
  * Remembers the marks of the latest status requests. A client whose request is unanswered asks over
@@ -26,15 +24,15 @@ export class Marks {
     this.#clock = clock;
   }
 
-  onSent({ route }: Route, bytes: number): void {
+  onSent(client: ClientRoute, bytes: number): void {
     if (bytes > LARGE_REPLY_BYTES)
-      this.#largeReplyAtByRoute.set(route.toString('latin1'), this.#clock.now());
+      this.#largeReplyAtByRoute.set(toRouteKey(client), this.#clock.now());
   }
 
   /** Records the `mark` of a status request, and adds the answer to its `findMark` to the reply. */
-  onStatus(client: Route, { args }: Pick<Request, 'args'>, reply: Reply): Reply {
+  onStatus(client: ClientRoute, { args }: Pick<Request, 'args'>, reply: Reply): Reply {
     const mark = toKey(args.get('mark'));
-    if (mark !== null) this.#routeByMark.set(mark, client.route.toString('latin1'));
+    if (mark !== null) this.#routeByMark.set(mark, toRouteKey(client));
     const sought = toKey(args.get('findMark'));
     if (sought === null) return reply;
     const route = this.#routeByMark.get(sought);

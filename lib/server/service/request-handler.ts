@@ -1,5 +1,6 @@
 import { errorReply, type Request } from '../../protocol/client/request.ts';
 import type { PeerMessage } from '../../protocol/peer/envelope.ts';
+import { isSoleMember } from '../../raft/membership/quorum.ts';
 import type { RejectedRequests } from '../../raft/output.ts';
 import type { RaftStatus } from '../../raft/state/status.ts';
 import type { Applied } from '../../storage/state-machine.ts';
@@ -154,7 +155,7 @@ export class RequestHandler {
   }
 
   get isSoleMember(): boolean {
-    return this.#status?.configuration.members.length === 1;
+    return this.#status !== null && isSoleMember(this.#status.configuration, this.#status.id);
   }
 
   get hasWaitingRequests(): boolean {

@@ -5,7 +5,7 @@ import { MARKS_KEPT, Marks } from '../../../lib/server/requests/marks.ts';
 
 test('a node remembers only recent and short marks', (t) => {
   const marks = new Marks({ now: () => 0 });
-  const client = { route: Buffer.from('a') };
+  const client = { route: Buffer.from('a'), envelope: [] };
   const send = (name: string, value: unknown): unknown =>
     marks.onStatus(client, { args: new Map([[name, new Raw(pack(value))]]) }, { ok: true })[
       'markFound'

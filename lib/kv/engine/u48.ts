@@ -20,6 +20,8 @@ export function readU48BE(bytes: Uint8Array, offset: number): number {
   const high = ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number);
   const middle = ((bytes[offset + 2] as number) << 8) | (bytes[offset + 3] as number);
   const low = ((bytes[offset + 4] as number) << 8) | (bytes[offset + 5] as number);
+  // Compiled code boxes the result of a multiplication, and V8 then boxes each field that receives it.
+  if (high === 0 && middle < 0x8000) return (middle << 16) | low;
   return high * 0x1_0000_0000 + (((middle << 16) | low) >>> 0);
 }
 

@@ -93,7 +93,10 @@ export const CLUSTER_TIME = {
     () => import('../../../../lib/kv/queues/runs/scheduling.ts'),
     { hasDueBacklog: () => false },
   ),
-  'older-jobs-are-overtaken': replace(() => import('../../../../lib/kv/queues/cleanup/retiming.ts'), {
-    RETIMING: (rules) => patch(rules, { hasOlderDueJobs: () => false }),
-  }),
+  'older-jobs-are-overtaken': replace(
+    () => import('../../../../lib/kv/queues/cleanup/retiming.ts'),
+    {
+      RETIMING: (rules) => patch(rules, { hasOlderDueJobs: () => false }),
+    },
+  ),
 };

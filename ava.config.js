@@ -73,7 +73,7 @@ export default {
   // Tests with sockets spend half of their time waiting, but a slow file runs several at once.
   concurrency: availableParallelism() + (IS_SLOW ? 2 : 3),
   require: ['./dist/test/support/tune-process.js'],
-  // A worker thread that exits with an open ZeroMQ socket aborts the whole process.
+  // Many tests run nodes on their own thread, which a worker thread cannot do.
   workerThreads: false,
   // This ends a hang. One seed of the simulator can take more than a minute of CPU time.
   timeout: IS_SLOW ? '300s' : '120s',

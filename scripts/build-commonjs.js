@@ -22,7 +22,11 @@ const REFUSE_BUNDLE = 'streams/startup/refuse-bundle.js';
 /** The programs by which the modules are divided into chunks (see chunks.js). */
 const PROGRAMS = [
   { guard: [REFUSE_BUNDLE] },
-  { client: ['lib/client/client.js'], api: ['streams/index.js'] },
+  {
+    client: ['lib/client/client.js'],
+    // The gateway and the adapters share the last two with a node, whose addons they must not load.
+    api: ['streams/index.js', 'lib/util/mounts.js', 'lib/protocol/typed-json/formats.js'],
+  },
   {
     node: [
       'streams/startup/run-node.js',

@@ -6,15 +6,22 @@ import { dirname, join } from 'node:path/posix';
 
 const commands = (...names) => names.map((name) => `lib/cli/commands/${name}.js`);
 
+/** Small modules that would each take a file, or make the gateway load the addons of a node. */
+const SMALL = [
+  'lib/protocol/client/field-spec.js',
+  'lib/protocol/client/int64.js',
+  'lib/util/mounts.js',
+];
+
 /** The modules with which the most common programs start. */
 const COMMON = {
-  api: ['streams/index.js'],
+  api: ['streams/index.js', ...SMALL],
   child: ['streams/embed/node-main.js'],
   cli: ['lib/cli/run-command.js'],
   client: ['lib/client/client.js'],
-  // Most other commands need these exit codes, which would take a file of their own.
-  request: [...commands('request'), 'lib/cli/exit-codes.js'],
-  node: ['streams/embed/run-embedded.js', 'streams/startup/run-member.js'],
+  // Most other commands need the last two modules, which would each take a file.
+  request: [...commands('request'), 'lib/cli/exit-codes.js', 'lib/cli/hide-from-git.js'],
+  node: ['streams/embed/run-embedded.js', 'streams/startup/run-member.js', ...SMALL],
   // These read a node's files, and would otherwise load the whole node and RxJS with its storage.
   tools: commands('doctor', 'log', 'restore'),
   // `raftmq health` needs a part of the simulator's modules, and one more of a node's.
@@ -33,6 +40,7 @@ const OTHERS = {
     ...commands('subscribe', 'watch'),
     'lib/cli/shell/shell.js',
   ],
+  cluster: ['lib/testing/cluster-main.js'],
   dashboard: ['lib/server/http/dashboard/server.js'],
   files: commands('backup', 'recover', 'replay'),
   gateway: commands('gateway'),

@@ -92,17 +92,3 @@ async function skip(leader: RunningNode, skipMs: number): Promise<boolean> {
   }
   return false;
 }
-
-/**
- * Runs `skip` while the clients of a cluster rest. Otherwise the result
- * would depend on a race between their requests and the clock entries.
- */
-export async function skipWithClients<T>(clock: TestClock, skip: () => Promise<T>): Promise<T> {
-  const { promise: skipped, resolve: onSkipped } = Promise.withResolvers<void>();
-  try {
-    await Promise.all([...clock.listeners].map((client) => client.prepareForSkip(skipped)));
-    return await skip();
-  } finally {
-    onSkipped();
-  }
-}

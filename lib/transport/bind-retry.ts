@@ -3,7 +3,7 @@ import { isAddress, isLoopback, isWildcard } from '../util/endpoint.ts';
 import { TransportError } from '../util/errors.ts';
 import { lookUpAddresses } from '../util/hosts.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
-import { ListenError, type NamedEndpoint } from './listen.ts';
+import { ListenError, type NamedEndpoint } from './listen-error.ts';
 
 /** An orchestrator may publish the name of a node only after the node has started. */
 const BIND_TIMEOUT_MS = 90_000;

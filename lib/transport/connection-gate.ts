@@ -5,10 +5,10 @@ import { encodeZ85, generateKeyPair } from '../auth/curve.ts';
 import { attempt } from '../util/attempt.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
 import type { Authenticator } from './authenticator.ts';
+import { createSocket } from './create-socket.ts';
 import { closeSocket } from './listen.ts';
 import type { Port } from './ports.ts';
 import { receiveMessages } from './receive.ts';
-import { createSocket } from './sockets.ts';
 
 /** With a limit of at least this many open files, memory runs out before file descriptors do. */
 const AMPLE_FILE_LIMIT = 16_384;

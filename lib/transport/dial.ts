@@ -10,7 +10,6 @@ import {
 import { retryOnEintr } from '../util/retry-eintr.ts';
 import { acceptsConnections } from './probe.ts';
 import { type MessageSource, receiveMessages } from './receive.ts';
-import { closeBeforeTermination, isThreadTerminating } from './thread-end.ts';
 
 /** The time allowed from the TCP connection to the end of the ZMTP handshake. */
 export const HANDSHAKE_TIMEOUT_MS = 3000;
@@ -83,7 +82,6 @@ export class Dial<S extends Dealer | Request | Subscriber> {
   #isClosed = false;
   readonly #addressTimer: NodeJS.Timeout | undefined;
   #isCheckingAddress = false;
-  readonly #forget = closeBeforeTermination(() => this.close());
 
   constructor(options: DialOptions<S>) {
     this.#options = options;
@@ -93,6 +91,9 @@ export class Dial<S extends Dealer | Request | Subscriber> {
     }
     this.#open();
   }
+
+  /** Sends a message over a DEALER socket, which exists while the connection is up. */
+  readonly send = (frames: Uint8Array[]): Promise<void> => (this.socket as Dealer).send(frames);
 
   /** Disconnects, reports the connection as down, and dials again with a new socket. */
   redial(afterMs = 0): void {
@@ -127,16 +128,13 @@ export class Dial<S extends Dealer | Request | Subscriber> {
     if (socket === this.socket) this.redial();
   }
 
-  /**
-   * Resolves when ZeroMQ has released the socket.
-   */
+  /** Resolves when ZeroMQ has released the socket. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.up = false;
     clearInterval(this.#addressTimer);
     this.#disconnect();
     await this.#released;
-    this.#forget();
   }
 
   #disconnect(): void {
@@ -146,7 +144,6 @@ export class Dial<S extends Dealer | Request | Subscriber> {
   }
 
   #open(): void {
-    if (isThreadTerminating()) return;
     const { endpoint, hosts, createSocket, onMessage, onError } = this.#options;
     let socket: S | null = null;
     try {

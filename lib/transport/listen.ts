@@ -4,13 +4,12 @@ import { TransportError } from '../util/errors.ts';
 import { retryOnEintr } from '../util/retry-eintr.ts';
 import type { AuthFailureReason } from './auth-metrics.ts';
 import type { Authenticator } from './authenticator.ts';
+import { createSocket, type SocketType } from './create-socket.ts';
+import { ListenError, type NamedEndpoint } from './listen-error.ts';
 import type { NodeEndpoints } from './network.ts';
 import type { Port } from './ports.ts';
 import { receiveMessages } from './receive.ts';
-import { createSocket, LISTENER_OPTIONS, type SocketType } from './sockets.ts';
-
-/** An endpoint and the setting that it comes from, for error messages. */
-export type NamedEndpoint = { readonly endpoint: string; readonly setting: string };
+import { LISTENER_OPTIONS } from './sockets.ts';
 
 export function namedEndpoint<P extends Port>(
   node: Pick<NodeEndpoints, 'id' | P>,
@@ -24,17 +23,6 @@ export function toBindAddress(advertised: NamedEndpoint, listenHost = ''): Named
   const endpoint = applyListenHost(advertised.endpoint, listenHost);
   if (endpoint === advertised.endpoint) return advertised;
   return { endpoint, setting: `listen.host and ${advertised.setting}` };
-}
-
-/** Thrown when the operating system rejects a bind to `address`. */
-export class ListenError extends TransportError {
-  readonly address: NamedEndpoint;
-
-  constructor(address: NamedEndpoint, cause: unknown) {
-    const detail = describeBindError(address, cause as NodeJS.ErrnoException);
-    super(`cannot listen on ${address.endpoint} (${address.setting}): ${detail}`, { cause });
-    this.address = address;
-  }
 }
 
 /**
@@ -130,26 +118,6 @@ async function reportFailedHandshakes(
     if (event.type !== 'handshake:error:protocol') continue;
     const { error } = event as EventOfType<'handshake:error:protocol'>;
     authenticator.reportRejection(port, REASONS_BY_ERROR_CODE[error.code ?? ''] ?? 'protocol');
-  }
-}
-
-function describeBindError(
-  { endpoint }: NamedEndpoint,
-  { code, message }: NodeJS.ErrnoException,
-): string {
-  switch (code) {
-    case 'EADDRINUSE':
-      return (
-        'the port is in use; stop the process that listens on it (possibly another node; find it ' +
-        `with lsof -i ${/:\d+/.exec(endpoint)}), or give this node another port below 32768`
-      );
-    case 'EADDRNOTAVAIL':
-    case 'ENODEV': // libzmq reports this for an unresolvable name, and for unavailable IPv6.
-      return 'the address is not local; use an address of this host, or start the node on the host that has it. Behind NAT or a published port, set listen.host to a local address such as 0.0.0.0';
-    case 'EACCES':
-      return 'permission denied; give this node a port above 1023';
-    default:
-      return `${message}; give this node another address`;
   }
 }
 

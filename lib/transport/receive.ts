@@ -1,10 +1,7 @@
-import { closeAtThreadExit, forgetSource, isThreadExiting, suspend } from './thread-end.ts';
-
 /** A socket that receives messages, or the observer of a socket's events. */
 export type MessageSource<M> = {
   readonly closed: boolean;
   receive(): Promise<M>;
-  close?(): void;
 };
 
 /**
@@ -19,10 +16,8 @@ export function receiveMessages<M, T>(
   socket: MessageSource<M>,
   read: (message: M) => T | null,
 ): AsyncIterable<T> {
-  closeAtThreadExit(socket);
   // This creates one extra promise per message, where an async function would create three.
   const next = (): Promise<IteratorResult<T>> => {
-    if (isThreadExiting()) return suspend();
     try {
       return socket.receive().then(readNext, onError);
     } catch (reason) {
@@ -33,9 +28,7 @@ export function receiveMessages<M, T>(
     const value = read(message);
     return value === null ? next() : { done: false, value };
   };
-  const onError = (reason: unknown): IteratorResult<T> | Promise<never> => {
-    forgetSource(socket);
-    if (isThreadExiting()) return suspend();
+  const onError = (reason: unknown): IteratorResult<T> => {
     if (socket.closed) return DONE;
     throw reason;
   };

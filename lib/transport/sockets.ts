@@ -4,15 +4,14 @@ import {
   Dealer,
   Request,
   Router,
-  type Socket,
   type SocketOptions,
   Subscriber,
   type XPublisher,
 } from 'zeromq';
 import { SUBSCRIPTION_BYTES_MAX } from '../protocol/bundles.ts';
 import { HEARTBEAT_TOPIC, ROLE_TOPIC } from '../protocol/events.ts';
-import { retryOnEintr } from '../util/retry-eintr.ts';
 import type { Credentials } from './authenticator.ts';
+import { createSocket } from './create-socket.ts';
 import { HANDSHAKE_TIMEOUT_MS } from './dial.ts';
 import type { Port } from './ports.ts';
 
@@ -221,24 +220,4 @@ export function createPingSocket(options: ConnectOptions, timeoutMs: number): Re
     heartbeatTimeout: Math.ceil(timeoutMs),
     maxMessageSize: 1024,
   });
-}
-
-export type SocketType<S> = new (options: SocketOptions<Socket>) => S;
-
-/**
- * Creates a socket and then assigns its options. If the constructor threw for an invalid option,
- * the process would crash on exit.
- */
-export function createSocket<S extends Socket>(
-  Type: SocketType<S>,
-  context: Context,
-  options: Partial<S>,
-): S {
-  const socket = retryOnEintr(() => new Type({ context }));
-  try {
-    return Object.assign(socket, options);
-  } catch (error) {
-    socket.close();
-    throw error;
-  }
 }

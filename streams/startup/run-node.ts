@@ -59,11 +59,6 @@ import { checkVersionSupported, toInitialMembers } from '../../lib/storage/data-
 import { ensureOwnKey } from '../../lib/storage/data-dir/own-key.ts';
 import { Volume } from '../../lib/storage/space/volume.ts';
 import { readFileLimit } from '../../lib/transport/connection-gate.ts';
-import {
-  closeBeforeTermination,
-  isThreadTerminating,
-  suspend,
-} from '../../lib/transport/thread-end.ts';
 import { CleanupStack } from '../../lib/util/cleanup-stack.ts';
 import { ConfigError } from '../../lib/util/errors.ts';
 import type { Logger } from '../../lib/util/logger.ts';
@@ -156,11 +151,8 @@ export async function runNode(
     clock,
     ...internal,
   };
-  if (isThreadTerminating()) await suspend();
-  cleanup.add({ close: closeBeforeTermination(async () => (await starting).stop()) });
   // After a failure, release everything that was opened, so that a supervisor can try again.
-  const starting = start(options, cleanup).catch((reason) => cleanup.closeAndRethrow(reason));
-  return await starting;
+  return await start(options, cleanup).catch((reason) => cleanup.closeAndRethrow(reason));
 }
 
 type NodeOptions = Pick<NodeSetup, 'config' | 'logger' | 'customStateMachine'> &

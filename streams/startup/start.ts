@@ -17,6 +17,7 @@ import type { MemberOptions } from '../../lib/server/startup/join.ts';
 import type { JoinOptions } from '../../lib/server/startup/join-options.ts';
 import type { Logger } from '../../lib/util/logger.ts';
 import type { Replica } from '../embed/types.ts';
+import { checkMainThread } from './main-thread.ts';
 import type { OpenStateMachine, RunningNode } from './run-node.ts';
 
 /**
@@ -48,7 +49,7 @@ export async function startNode(options: ReplicateOptions): Promise<EmbeddedNode
 }
 
 /**
- * Starts a node that replicates `machine` on this thread. It resolves once the node is running,
+ * Starts a node that replicates `machine` on the main thread. It resolves once the node is running,
  * without waiting for a leader, so the nodes of a cluster can be started one after another.
  *
  * @example
@@ -70,6 +71,7 @@ export async function replicate<State, Commands, Queries>(
   machine: Machine<State, Commands, Queries>,
   options: ReplicateOptions,
 ): Promise<Replica<State, Commands, Queries>> {
+  checkMainThread('replicate');
   const definition = checkDefinition(machine);
   const resolved = await resolveOptions(definition.name, options);
   const { startReplica } = await import('../embed/replica.ts');
@@ -79,7 +81,7 @@ export async function replicate<State, Commands, Queries>(
 }
 
 /**
- * Starts one node of a cluster on this thread. Locks its data directory, recovers the log and the
+ * Starts one node of a cluster on the main thread. Locks its data directory, recovers the log and the
  * state machine, opens the sockets, and runs until the node is stopped or fails.
  *
  * @param openStateMachine a custom state machine, as a function or as the URL of a module that
@@ -101,6 +103,7 @@ export async function runNode(
   // This is `Partial<JoinOptions>`, written so that a user's declarations need not name that type.
   joinOptions: { [Name in keyof JoinOptions]?: JoinOptions[Name] } = {},
 ): Promise<RunningNode> {
+  checkMainThread('runNode');
   const secret = findSecret();
   checkAccess({ config, id, secret, listens: joinOptions.listens });
   if (!joinOptions.isJoining) await checkNotBesideData({ config, id, logger, secret });
@@ -111,7 +114,7 @@ export async function runNode(
 }
 
 /**
- * Runs a node on this thread. With `join`, it first waits until a member is reachable, and then asks
+ * Runs a node on the main thread. With `join`, it first waits until a member is reachable, and then asks
  * the cluster in the background to add the node, unless it is already a member. If the cluster
  * rejects the node permanently, the node stops and `closed` rejects with the reason.
  *
@@ -119,6 +122,7 @@ export async function runNode(
  * open after an error.
  */
 export async function runMember(options: MemberOptions): Promise<RunningNode> {
+  checkMainThread('runMember');
   const implementation = await import('./run-member.ts');
   return await implementation.runMember(options);
 }

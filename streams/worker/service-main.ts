@@ -53,6 +53,14 @@ const service = new ServiceHost(port, realClock, () => void close(), {
 process.on('uncaughtException', (reason) => {
   if (!isClosing) service.fail(reason);
 });
+// A thread that ends with open sockets would abort the process, so a state machine must not end this one.
+process.exit = (code) => {
+  const error = new Error(
+    `the state machine called process.exit(${code ?? ''}) in the service thread`,
+  );
+  service.fail(error);
+  throw error;
+};
 
 async function serve(options: ServeOptions): Promise<void> {
   const { config, identity, dbPath } = workerOptions;

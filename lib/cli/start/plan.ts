@@ -9,7 +9,8 @@ import type { Identity } from '../../storage/data-dir/identity.ts';
 import { lockHolder } from '../../storage/data-dir/lock.ts';
 import { makeDirectory, storageError } from '../../storage/fs/node-disk.ts';
 import { listNames, tryReadIdentity } from '../../tools/doctor/layout.ts';
-import { ListenError, toBindAddress } from '../../transport/listen.ts';
+import { toBindAddress } from '../../transport/listen.ts';
+import { ListenError } from '../../transport/listen-error.ts';
 import { withoutBrackets } from '../../util/endpoint.ts';
 import { StorageError } from '../../util/errors.ts';
 

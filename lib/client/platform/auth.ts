@@ -1,6 +1,5 @@
 import { statSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { capability } from 'zeromq';
 import { readClientCredentials } from '../../auth/keyring.ts';
 import { NO_SECRET, parseSecret, type SecretEntry, type SecretKey } from '../../auth/secret.ts';
 import type * as Dial from '../../transport/dial.ts';
@@ -9,6 +8,7 @@ import { unambiguous } from '../../util/characters.ts';
 import { ConfigError } from '../../util/errors.ts';
 import { emitWarning } from '../common/warning.ts';
 import type { DialTarget } from './dial.ts';
+import { LACKS_CURVE } from './open-socket.ts';
 
 /** The client's key file, or else its secret. With neither, it connects without authentication. */
 export type ClientAuthOptions = {
@@ -51,7 +51,7 @@ export class ClientAuth {
   #load({ keys, secret }: ClientAuthOptions): void {
     const file = keys ? readClientCredentials(keys) : null;
     const entries = file ? [file] : parseSecret(secret ?? NO_SECRET);
-    if (entries.some(Boolean) && !capability.curve) throw new ConfigError([CURVE_UNAVAILABLE]);
+    if (entries.some(Boolean) && LACKS_CURVE) throw new ConfigError([CURVE_UNAVAILABLE]);
     this.#name = file?.name ?? '';
     if (!isDeepStrictEqual(entries, this.entries)) this.entries = entries;
   }

@@ -1,16 +1,13 @@
-import { Context, type Dealer, type Socket, type SocketOptions, type Subscriber } from 'zeromq';
+import type { Dealer, Subscriber } from 'zeromq';
 import {
   Dial,
   type DialOptions,
   type DialStrategy,
   HANDSHAKE_TIMEOUT_MS,
 } from '../../transport/dial.ts';
-import { createSocket } from '../../transport/sockets.ts';
 import { HostResolver } from '../../util/hosts.ts';
 import { warn } from '../common/warning.ts';
-
-/** The context shared by all clients in this thread. The default one is limited to 1023 sockets. */
-let context: Context | null = null;
+import { openSocket } from './open-socket.ts';
 
 const HOST_RESOLVER = new HostResolver(3);
 
@@ -48,14 +45,12 @@ type DialCallbacks<S> = Pick<
  */
 export function dial<S extends Dealer | Subscriber>(
   strategy: DialTarget,
-  SocketClass: new (options: SocketOptions<Socket>) => S,
+  type: 'Dealer' | 'Subscriber',
   options: Partial<S>,
   callbacks: DialCallbacks<S>,
   prepare = (_: S): void => {},
 ): Dial<S> {
   const { endpoint } = strategy;
-  context ??= new Context({ blocky: false, maxSockets: 65_535 });
-  const sharedContext = context;
   return new Dial<S>({
     ...callbacks,
     endpoint,
@@ -63,13 +58,8 @@ export function dial<S extends Dealer | Subscriber>(
     hosts: HOST_RESOLVER,
     onError: warn,
     createSocket: () => {
-      const socketOptions = {
-        ...SOCKET_OPTIONS,
-        ...strategy.credentials,
-        ...options,
-        ipv6: endpoint.includes('['),
-      };
-      const socket = createSocket<S>(SocketClass, sharedContext, socketOptions);
+      const common = { ...SOCKET_OPTIONS, ...strategy.credentials, ipv6: endpoint.includes('[') };
+      const socket = openSocket<S>(type, { ...common, ...options });
       prepare(socket);
       return socket;
     },

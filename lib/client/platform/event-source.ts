@@ -1,4 +1,4 @@
-import { Subscriber } from 'zeromq';
+import type { Subscriber } from 'zeromq';
 import type { Dial } from '../../transport/dial.ts';
 import { dial } from './dial.ts';
 import type { Subscription, SubscriptionOptions } from './platform.ts';
@@ -26,9 +26,9 @@ export class EventSource implements Subscription {
     const { onMessage, onUp, onDisconnected, onAuthRejected } = callbacks;
     const strategy = auth.strategyFor(endpoint);
     this.#topics = new Set(topics);
-    this.#dial = dial(
+    this.#dial = dial<Subscriber>(
       strategy,
-      Subscriber,
+      'Subscriber',
       {
         reconnectInterval: 50,
         reconnectMaxInterval: reconnectMsMax,

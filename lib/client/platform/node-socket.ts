@@ -1,4 +1,4 @@
-import { Dealer } from 'zeromq';
+import type { Dealer } from 'zeromq';
 import { type DialTarget, dial } from './dial.ts';
 import { type NodeSocket, type NodeSocketListener, RECONNECT_MS } from './platform.ts';
 
@@ -13,18 +13,5 @@ const DEALER_OPTIONS = {
 
 /** Connects an anonymous DEALER socket to the client port of a node. */
 export function dialNode(strategy: DialTarget, listener: NodeSocketListener): NodeSocket {
-  const dialed = dial(strategy, Dealer, DEALER_OPTIONS, listener);
-  return {
-    get up() {
-      return dialed.up;
-    },
-    get openError() {
-      return dialed.openError;
-    },
-    // The socket exists while the connection is up.
-    send: (frames) => (dialed.socket as Dealer).send(frames),
-    redial: (afterMs) => dialed.redial(afterMs),
-    checkAddress: () => dialed.checkAddress(),
-    close: () => dialed.close(),
-  };
+  return dial<Dealer>(strategy, 'Dealer', DEALER_OPTIONS, listener);
 }

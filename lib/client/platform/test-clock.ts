@@ -18,7 +18,7 @@ const clocks = new Map<string, TestClock>();
 export class TestClock {
   readonly listeners = new Set<SkipListener>();
   readonly #endpoints: readonly string[];
-  #offsetMs = 0;
+  offsetMs = 0;
 
   static find(endpoints: readonly string[]): TestClock | undefined {
     return endpoints.map((endpoint) => clocks.get(endpoint)).find(Boolean);
@@ -29,7 +29,7 @@ export class TestClock {
     for (const endpoint of endpoints) clocks.set(endpoint, this);
   }
 
-  readonly wall = (): number => wallNow() + this.#offsetMs;
+  readonly wall = (): number => wallNow() + this.offsetMs;
 
   applyTo(platform: Platform): Platform {
     return { ...platform, clock: { ...platform.clock, wall: this.wall } };
@@ -41,7 +41,14 @@ export class TestClock {
   }
 
   skip(ms: number): void {
-    this.#offsetMs += ms;
+    this.offsetMs += ms;
+  }
+
+  /** Runs `skip` while the clients rest, so that their requests cannot race with its clock entries. */
+  async whileClientsRest<T>(skip: () => Promise<T>): Promise<T> {
+    const { promise: skipped, resolve: onSkipped } = Promise.withResolvers<void>();
+    const resting = [...this.listeners].map((client) => client.prepareForSkip(skipped));
+    return await Promise.all(resting).then(skip).finally(onSkipped);
   }
 
   close(): void {

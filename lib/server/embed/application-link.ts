@@ -1,6 +1,6 @@
 import { createLogger, type LogFields, type Logger, type LogLevel } from '../../util/logger.ts';
+import { IGNORED_SIGNALS } from '../../util/own-process.ts';
 import { serializeError } from '../worker/rpc.ts';
-import { IGNORED_SIGNALS } from './ignored-signals.ts';
 import type { FromNode, ToNode } from './node-process.ts';
 
 /** Connects the child process of a node to its application, and ends that process with it. */

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { findRunningNodes } from '../../storage/data-dir/nodes.ts';
-import { ListenError } from '../../transport/listen.ts';
+import { ListenError } from '../../transport/listen-error.ts';
 import { applyListenHost, withoutBrackets } from '../../util/endpoint.ts';
 import { checkAccess } from '../access/check-access.ts';
 import type { EmbeddedOptions } from './options.ts';

@@ -6,8 +6,8 @@ import { environmentWithoutSecret } from '../../auth/secret.ts';
 import { leaveLockToChild, releaseLock } from '../../storage/data-dir/lock.ts';
 import { type LinkEnds, Pipe } from '../../transport/private/pipe.ts';
 import type { LogFields, LogLevel } from '../../util/logger.ts';
+import { IGNORED_SIGNALS, withoutPreloads } from '../../util/own-process.ts';
 import { deserializeError, type SerializedError } from '../worker/rpc.ts';
-import { IGNORED_SIGNALS } from './ignored-signals.ts';
 import type { OwnNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
 
@@ -91,15 +91,12 @@ export function forkNode(
   lock: number,
   { config, shared, owner }: EmbeddedOptions,
 ): ChildProcess {
-  // With WATCH_REPORT_DEPENDENCIES, which `node --watch` sets, Node.js sends its own IPC messages.
-  const { NODE_OPTIONS, WATCH_REPORT_DEPENDENCIES: _, ...env } = environmentWithoutSecret();
   return fork(fileURLToPath(entryPoint), [], {
     ...owner,
     // By the time of a takeover, a deployment may have deleted the application's working directory.
     ...(shared && { cwd: config.data }),
     execArgv: V8_FLAGS,
-    // Yarn's Plug'n'Play resolves modules through a loader in NODE_OPTIONS.
-    env: { ...DEFAULT_ENV, ...env, ...(process.versions['pnp'] && { NODE_OPTIONS }) },
+    env: { ...DEFAULT_ENV, ...withoutPreloads(environmentWithoutSecret()) },
     // Ctrl-C must reach only the application, which may need its node to shut down.
     detached: true,
     serialization: 'advanced',

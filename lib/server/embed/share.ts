@@ -15,6 +15,7 @@ import { lockHolder, releaseLock, tryAcquireLock } from '../../storage/data-dir/
 import { readStoredNode } from '../../storage/data-dir/nodes.ts';
 import { findOtherOwner } from '../../storage/data-dir/owner.ts';
 import { clearTimeout, setTimeout } from '../../util/real-timers.ts';
+import { checkChanges } from './check-changes.ts';
 import { FileFlag } from './file-flag.ts';
 import type { ForkNode, NodeControl, OwnNode, RunNode } from './node-control.ts';
 import type { EmbeddedOptions } from './options.ts';
@@ -315,7 +316,6 @@ class SharedNode implements NodeControl {
       this.#claimedPolls = 0;
       return true;
     }
-    const { checkChanges } = await import('./check-changes.ts');
     // The claim keeps other callers from binding the same ports during the check.
     if (!this.#claim.tryHold()) return false;
     if (++this.#claimedPolls === 1 && !this.#shared.wereApplied)

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { bindWithRetry } from '../../transport/bind-retry.ts';
-import { ListenError } from '../../transport/listen.ts';
+import { ListenError } from '../../transport/listen-error.ts';
 import { withoutBrackets } from '../../util/endpoint.ts';
 import type { Logger } from '../../util/logger.ts';
 

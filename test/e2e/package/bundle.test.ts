@@ -58,3 +58,10 @@ test('sharing a chunk makes no client and no request of a command load the datab
   }
   t.false(listLibraries('dist/lib/cli/commands/secret.js').has('zeromq'));
 });
+
+test('no entry point imports an addon that would abort a terminated worker thread', (t) => {
+  for (const entryPoint of ENTRY_POINTS) {
+    const libraries = listLibraries(`dist/${entryPoint}`);
+    t.false(libraries.has('lmdb') || libraries.has('zeromq'), entryPoint);
+  }
+});

@@ -90,7 +90,7 @@ test('fails before it stops the node', async () => {
 
 export async function checkVitest(project: Project): Promise<void> {
   writeFileSync(join(project.path, 'node.test.js'), VITEST_FILE);
-  for (const pool of ['forks', 'threads', 'vmForks']) {
+  for (const pool of ['forks', 'threads', 'vmForks', 'vmThreads']) {
     const run = runTool(project, 'vitest', 'run', `--pool=${pool}`);
     await rejects(run.succeeded(), /exited with 1\n/);
     match(run.output, /expected 'published' to be 'stopped'/);
@@ -98,10 +98,6 @@ export async function checkVitest(project: Project): Promise<void> {
     doesNotMatch(run.output, /Unhandled/);
     await checkNoNodeIsLeft(project);
   }
-  // The manual supports this pool only for tests that close their clients.
-  const args = ['run', '--pool=vmThreads', '--testNamePattern=stops its nodes'];
-  match(await runTool(project, 'vitest', ...args).succeeded(), /1 passed \| 1 skipped/);
-  await checkNoNodeIsLeft(project);
 }
 
 const JEST_FILE = `

@@ -2,10 +2,9 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { connect } from '../../../lib/client/client.ts';
 import { SYSTEM_CLOCK } from '../../../lib/client/time/clock.ts';
-import { temporaryDirectory } from '../../support/temporary.ts';
 import { start } from './client-fixture.ts';
 
 test('a client that was blocked sends no requests to a cluster that took over the endpoint meanwhile', async (t) => {
@@ -53,23 +52,6 @@ test('an exception in a worker thread with an open client does not abort the pro
   t.like(await once(worker, 'error'), [{ message: 'a mistake' }]);
   t.is(await exited, 1);
 });
-
-async function terminateLikeVitest(t: ExecutionContext, workerData: object): Promise<void> {
-  const env = { ...process.env, TMPDIR: temporaryDirectory(t) };
-  const worker = new Worker(new URL('./vitest-worker.js', import.meta.url), { workerData, env });
-  t.deepEqual(await once(worker, 'message'), [{ isNodeRunning: false, opened: 0, sent: 0 }]);
-  await t.notThrowsAsync(worker.terminate());
-}
-
-test('Vitest can terminate a worker thread with an open client', async (t) => {
-  const { nodes } = await start(t, 1);
-  await terminateLikeVitest(t, { endpoint: nodes[0]?.endpoint });
-});
-
-for (const runtime of ['async', 'threaded']) {
-  test(`Vitest can terminate a worker thread with a node on the ${runtime} runtime`, (t) =>
-    terminateLikeVitest(t, { runtime }));
-}
 
 test('a request completes while the event loop is constantly busy', async (t) => {
   const { client } = await start(t, 1, { timeoutMs: 60_000 }, SYSTEM_CLOCK);

@@ -203,6 +203,15 @@ test('a custom state machine loads from a module, and the threaded runtime rejec
   t.is(logged.filter((event) => event === 'machine.open').length, 2);
 });
 
+test('a state machine that calls process.exit in the service thread fails only its node', async (t) => {
+  const source = `export { openStateMachine } from '${COUNTING_MACHINE}';
+    new BroadcastChannel('exit').unref().onmessage = () => process.exit(3);`;
+  const url = new URL(`data:text/javascript,${encodeURIComponent(source)}`);
+  const node = await runNode(await threadedConfig(t), 1, SILENT, url);
+  new BroadcastChannel('exit').unref().postMessage(null);
+  await t.throwsAsync(node.closed, { message: /called process\.exit\(3\)/ });
+});
+
 /** Process-wide flags, which a worker rejects if they are passed to it explicitly. */
 const FLAGS = ['--max-old-space-size=1000', '--title=raftmq', '--stack-trace-limit=50'];
 

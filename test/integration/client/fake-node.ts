@@ -172,7 +172,8 @@ export class FakeNode {
     await bind(socket, this.endpoint || (await unusedEndpoint()));
     this.endpoint = socket.lastEndpoint ?? '';
     this.#socket = socket;
-    void this.#serve(socket);
+    // A client may have sent a request during the bind, and the caller must get to wait for it first.
+    setImmediate(() => void this.#serve(socket));
     return this;
   }
 

@@ -76,3 +76,21 @@ test('no packed module or declaration refers to a file that is missing', (t) => 
     [],
   );
 });
+
+test('no packed page links to a file that is missing', (t) => {
+  const links = [...packed]
+    .filter((path) => path.endsWith('.md'))
+    .flatMap((from) =>
+      [...readFileSync(from, 'utf8').matchAll(/\]\((?!\w+:)([^)#\s]+)/g)].map(([, link = '']) => {
+        return { from, to: join(dirname(from), link) };
+      }),
+    );
+  const isPacked = (to: string): boolean =>
+    packed.has(to) || packed.values().some((path) => path.startsWith(join(to, '/')));
+  t.true(links.length > 100);
+  t.deepEqual(
+    links.filter(({ to }) => !isPacked(to)),
+    [],
+    'name a page of the repository by its path, as in `docs/internals/testing.md`',
+  );
+});

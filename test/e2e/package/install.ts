@@ -114,7 +114,6 @@ async function checkTarball(project: Project, tarball: string): Promise<void> {
   await check(`the types compile with TypeScript ${OLDEST_TYPESCRIPT}`, () =>
     library.checkTypes(project),
   );
-  await check('the links in the manual resolve', () => library.checkLinks(project));
   await check('the Socket.IO adapter works with import and require', () => checkSocketIo(project));
   await check('Bull Board works with import and require', () => checkBullBoard(project));
 }

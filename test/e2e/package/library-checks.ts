@@ -1,7 +1,7 @@
-import { deepEqual, match, ok } from 'node:assert/strict';
+import { match, ok } from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { copyFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { freeAddress } from '../../../lib/util/free-ports.ts';
 import { expectWriteEvent } from './cli-checks.ts';
 import { allocateMachineAddress, type Cluster } from './cluster.ts';
@@ -143,22 +143,4 @@ export async function checkEntryPoints(project: Project, tarball: string): Promi
     project.spawn(resolve('node_modules/.bin', tool), args).succeeded();
   await run('publint', 'run', '--strict', tarball);
   await run('attw', tarball);
-}
-
-/** docs/internals/README.md says that these are in a checkout, and not in the installed package. */
-const ONLY_IN_CHECKOUT = /(?:^|\/)(?:internals\/(?!README)|CONTRIBUTING\.md$)|\.png$/;
-
-/** Checks the relative links of the manual. */
-export function checkLinks({ packagePath }: Project): void {
-  const manual = ['docs', 'docs/api'].flatMap((folder) =>
-    listNames(join(packagePath, folder), '.md').map((name) => `${folder}/${name}.md`),
-  );
-  const broken = ['README.md', 'examples/README.md', ...manual].flatMap((page) =>
-    [...readFileSync(join(packagePath, page), 'utf8').matchAll(/\]\(([^)#\s]+)/g)]
-      .map(([, link = '']) => link)
-      .filter((link) => !ONLY_IN_CHECKOUT.test(link))
-      .filter((link) => !link.includes(':') && !existsSync(join(packagePath, dirname(page), link)))
-      .map((link) => `${page} links to ${link}`),
-  );
-  deepEqual(broken, []);
 }

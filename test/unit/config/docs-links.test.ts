@@ -22,10 +22,16 @@ function listFiles(folder: string, pattern: RegExp): readonly string[] {
     .map((name) => `${folder}/${name}`);
 }
 
-test('the source, alerts and manifests name only pages and headings that exist', (t) => {
-  const links = SHIPPED_FOLDERS.flatMap((folder) =>
+test('the manual, source, alerts and manifests name only pages and headings that exist', (t) => {
+  const sources = SHIPPED_FOLDERS.flatMap((folder) =>
     listFiles(folder, /\.(?:ts|mjs|py|yaml|json|service)$/),
-  ).flatMap((file) => readFileSync(file, 'utf8').match(/docs\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? []);
+  );
+  const links = [
+    ...sources,
+    'README.md',
+    'CHANGELOG.md',
+    ...listFiles('docs', /^[\w-]+\.md$/),
+  ].flatMap((file) => readFileSync(file, 'utf8').match(/docs\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? []);
   t.true(links.length > 20, 'the links are found');
   t.deepEqual(
     [...new Set(links)].filter((link) => follow(link) === ''),
@@ -39,5 +45,5 @@ test('the index of the manual, or that of the internals, links to every page', (
   const unlisted = listFiles('docs', /\.md$/).filter(
     (page) => !isListed(page, 'docs') && !isListed(page, 'docs/internals'),
   );
-  t.deepEqual(unlisted, ['docs/README.md']);
+  t.deepEqual(unlisted, ['docs/README.md', 'docs/internals/README.md']);
 });

@@ -25,7 +25,8 @@ const COMMON = {
   // These read a node's files, and would otherwise load the whole node and RxJS with its storage.
   tools: commands('doctor', 'log', 'restore'),
   // `raftmq health` needs a part of the simulator's modules, and one more of a node's.
-  sim: ['lib/sim/index.js', 'lib/server/disk/space-warnings.js'],
+  // So does the gateway, which must not load the database.
+  sim: ['lib/sim/index.js', 'lib/server/disk/space-warnings.js', 'lib/util/mounts.js'],
 };
 
 /**

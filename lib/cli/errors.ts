@@ -11,9 +11,8 @@ export type ErrorReport = {
   readonly stack?: string;
 };
 
-/** Matches the load errors of lmdb, zeromq and the dynamic linker. */
-const LOAD_FAILURE =
-  /^No native build was found|zeromq\.js addon|GLIBC\w*_\d|cannot open shared object|invalid ELF header/;
+/** Matches the load errors of zeromq and the dynamic linker. */
+const LOAD_FAILURE = /zeromq\.js addon|GLIBC\w*_\d|cannot open shared object|invalid ELF header/;
 const SYSTEM_REQUIREMENTS =
   'this system is unsupported, or the installation is broken. raftmq requires ' +
   'macOS, or Linux with glibc 2.34+ (Debian 12, Ubuntu 22.04, RHEL 9) or musl. ' +

@@ -21,7 +21,7 @@ export function checkNodeRuntime(): void {
   if (process.versions['deno'] === undefined) return;
   throw new ConfigError([
     'a raftmq node cannot run on Deno, which lacks a libuv function that locks the data directory; ' +
-      'run this program with Node.js, or use connect({ endpoints }) for a node that Node.js runs',
+      'run this program with Node.js, or call the HTTP gateway (raftmq gateway) with fetch',
   ]);
 }
 

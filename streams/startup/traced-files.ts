@@ -19,6 +19,7 @@ export function requireFilesForTracers(anyPath: string): void {
     require('fs-native-extensions/prebuilds/linux-x64/fs-native-extensions.node');
     require('zeromq/build/manifest.json');
     require(`zeromq/build/${anyPath}/addon.node`);
+    require('lmdb');
     // lmdb resolves the main file of its platform's package, and then looks for an addon beside it.
     require('@lmdb/lmdb-darwin-arm64');
     require('@lmdb/lmdb-darwin-arm64/node.napi.node');

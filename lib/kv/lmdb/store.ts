@@ -1,9 +1,10 @@
 import { renameSync, statSync } from 'node:fs';
-import { open, type RootDatabase } from 'lmdb';
+import type { RootDatabase } from 'lmdb';
 import type { FreeSpace } from '../../storage/space/volume.ts';
 import { assert } from '../../util/assert.ts';
 import { InvariantViolation, type StorageError } from '../../util/errors.ts';
 import type { Row, Tables } from '../engine/store.ts';
+import { loadLmdb } from './addon.ts';
 import { CommitCheck } from './commit-check.ts';
 import { copyFile } from './compacting-copy.ts';
 import { CopyRoom } from './copy-room.ts';
@@ -14,6 +15,8 @@ import type { PageSource } from './page-reader.ts';
 import { repackFile, type WriteAt } from './repacking-copy.ts';
 import { headsName, parseTableName, storedName } from './row-checksum.ts';
 import { type LmdbDatabase, LmdbTable, RowReader, type TableDatabases } from './table.ts';
+
+const { open } = loadLmdb();
 
 /** Disables LMDB's encoders, so that keys and values are raw bytes. */
 const BINARY_ENCODING = { encoding: 'binary', keyEncoding: 'binary' } as const;

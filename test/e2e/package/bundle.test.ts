@@ -40,9 +40,9 @@ test('no class has been renamed, because errors and stack traces show its name',
 function listLibraries(path: string): ReadonlySet<string> {
   const [files, libraries] = [new Set([path]), new Set<string>()];
   for (const file of files) {
-    for (const [, name = ''] of readFileSync(file, 'utf8').matchAll(
-      /^import (?:.* from )?['"](.*)['"];$/gm,
-    )) {
+    const code = readFileSync(file, 'utf8');
+    if (code.includes('function loadLmdb(')) libraries.add('lmdb');
+    for (const [, name = ''] of code.matchAll(/^import (?:.* from )?['"](.*)['"];$/gm)) {
       if (name.startsWith('.')) files.add(join(dirname(file), name));
       else libraries.add(name);
     }
@@ -50,10 +50,11 @@ function listLibraries(path: string): ReadonlySet<string> {
   return libraries;
 }
 
-test('sharing a chunk makes no client and no request of a command load the database', (t) => {
+test('sharing a chunk makes no client, no gateway and no request of a command load the database', (t) => {
   t.true(listLibraries('dist/streams/startup/run-node.js').has('lmdb'));
-  const commands = ['request', 'queues', 'lock', 'work', 'health', 'secret'];
-  for (const path of ['client/client', ...commands.map((name) => `cli/commands/${name}`)]) {
+  const commands = ['request', 'queues', 'lock', 'work', 'health', 'secret', 'gateway'];
+  const entryPoints = ['client/client', 'gateway/index', 'socket-io/index', 'bull-board/index'];
+  for (const path of [...entryPoints, ...commands.map((name) => `cli/commands/${name}`)]) {
     t.false(listLibraries(`dist/lib/${path}.js`).has('lmdb'), path);
   }
   t.false(listLibraries('dist/lib/cli/commands/secret.js').has('zeromq'));

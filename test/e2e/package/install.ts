@@ -23,6 +23,7 @@ import { Cluster } from './cluster.ts';
 import * as frameworks from './framework-checks.ts';
 import * as gateway from './gateway-checks.ts';
 import * as http from './http-checks.ts';
+import { checkPnpm, checkWithoutOptional } from './installer-checks.ts';
 import { checkKeyvStore, KEYV } from './keyv-checks.ts';
 import * as library from './library-checks.ts';
 import * as machine from './machine-checks.ts';
@@ -148,7 +149,7 @@ async function checkNested(project: Project, tarball: string): Promise<void> {
 }
 
 async function checkTools(project: Project, tarball: string): Promise<void> {
-  const install = () => project.install(tarball, ...tools.TOOLS, YARN);
+  const install = () => project.install(tarball, ...tools.TOOLS, YARN, 'pnpm');
   if (!(await check('the development tools install', install))) return;
   await check('nodemon restarts a node only after an edit', () => tools.checkNodemon(project));
   await check('node --watch and tsx watch restart a node', () => tools.checkOtherWatchers(project));
@@ -172,6 +173,10 @@ async function checkTools(project: Project, tarball: string): Promise<void> {
   await check("the README's node is backed up and restored", () => checkBackupAndRestore(project));
   await check("Yarn's Plug'n'Play runs a node, a client and the commands", () =>
     checkPlugAndPlay(project, tarball),
+  );
+  await check("the README's command installs with pnpm", () => checkPnpm(project, tarball));
+  await check('without optional dependencies, a node names the remedy', () =>
+    checkWithoutOptional(`${project.path}-required`, tarball),
   );
 }
 

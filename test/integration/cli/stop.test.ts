@@ -145,8 +145,7 @@ test('toErrorReport includes a stack only for bugs, and each cause only once', (
 
 test('toErrorReport lists the system requirements if a native addon fails to load', (t) => {
   for (const message of [
-    'No native build was found for platform=linux arch=x64\nattempted loading from: x',
-    "/lib/libc.so.6: version `GLIBC_2.34' not found (required by node.napi.glibc.node)",
+    "/lib/libc.so.6: version `GLIBC_2.34' not found (required by addon.node)\n    at load",
     'No compatible zeromq.js addon found',
   ]) {
     const { reason, stack } = toErrorReport(new Error(message));

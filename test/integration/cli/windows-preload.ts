@@ -1,9 +1,10 @@
 /** Makes this process look like one on Windows, where a directory cannot be synced. */
 import fs from 'node:fs';
-import { syncBuiltinESMExports } from 'node:module';
-// The addons are chosen by platform, so they must be loaded first.
-import 'lmdb';
+import { createRequire, syncBuiltinESMExports } from 'node:module';
 import 'zeromq';
+
+// The addons are chosen by platform, so they must be loaded first.
+createRequire(import.meta.url)('lmdb');
 
 Object.defineProperty(process, 'platform', { value: 'win32' });
 

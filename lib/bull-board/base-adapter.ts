@@ -3,8 +3,9 @@
  * a narrower one would fail the installation of projects that never use this adapter.
  */
 
-import { existsSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { readFileSync } from 'node:fs';
+import { findPackageJSON } from 'node:module';
+import { pathToFileURL } from 'node:url';
 import type * as Base from '@bull-board/api/dist/queueAdapters/base.js';
 import { attempt } from '../util/attempt.ts';
 import { throwConfigError } from '../util/config-errors.ts';
@@ -15,13 +16,10 @@ const [OLDEST_MAJOR, OLDEST_MINOR] = [8, 6];
 
 const { load, locate } = peer as { load(): typeof Base; locate(): string };
 
-/** Searches the folders above a file of the package, which does not export its package.json. */
-function findVersionAbove(path: string): string | null {
-  const folder = dirname(path);
-  if (folder === path) return null;
-  const file = join(folder, 'package.json');
-  const { name, version } = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : Object();
-  return name === '@bull-board/api' ? version : findVersionAbove(folder);
+function readVersion(): string | null {
+  const file = findPackageJSON(pathToFileURL(locate())) as string;
+  const { name, version } = JSON.parse(readFileSync(file, 'utf8'));
+  return name === '@bull-board/api' ? version : null;
 }
 
 function isTooOld(version: string): boolean {
@@ -31,7 +29,7 @@ function isTooOld(version: string): boolean {
 
 function loadBaseAdapter(): typeof Base.BaseAdapter {
   // The version is null if the package is bundled or missing. `load` reports a missing one.
-  const version = attempt(() => findVersionAbove(locate()));
+  const version = attempt(readVersion);
   if (version !== null && isTooOld(version)) {
     throwConfigError(
       `raftmq/bull-board needs @bull-board/api version ${OLDEST_MAJOR}.${OLDEST_MINOR} or later, but ${version} is installed; run npm install @bull-board/api@9, and give your other @bull-board packages the same version`,

@@ -7,6 +7,12 @@ export function throwBadRequest(message: string): never {
   return throwWithStatus(400, message);
 }
 
+/** Gives the status 400 to an error that the user's input has caused. */
+export function rethrow(error: Error & { readonly code?: string }): never {
+  if (error.code === 'BAD_REQUEST') throwBadRequest(error.message);
+  throw error;
+}
+
 export function throwUnsupported(action: string, remedy: string): never {
   return throwBadRequest(`raftmq does not support ${action}; ${remedy}`);
 }

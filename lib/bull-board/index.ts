@@ -5,7 +5,7 @@ import { brand } from '../util/brand.ts';
 import { throwConfigError } from '../util/config-errors.ts';
 import { describeValue } from '../util/describe-value.ts';
 import { BaseAdapter } from './base-adapter.ts';
-import { throwConflict, throwUnsupported } from './errors.ts';
+import { rethrow, throwConflict, throwUnsupported } from './errors.ts';
 import { addJob, fromBoardJson, toPublishOptions } from './job.ts';
 import { findJob, listRecords } from './listing.ts';
 import { RetryAll } from './retry-all.ts';
@@ -127,7 +127,7 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
   }
 
   async setGlobalConcurrency(concurrency: number): Promise<void> {
-    await this.#queue.configure({ maxRunning: concurrency || null });
+    await this.#queue.configure({ maxRunning: concurrency || null }).catch(rethrow);
   }
 
   override get supportsGlobalRateLimit(): boolean {
@@ -140,7 +140,7 @@ export class RaftmqAdapter<Value = unknown> extends BaseAdapter {
   }
 
   override async setConfiguredRateLimit({ max, duration }: Board.QueueRateLimit): Promise<void> {
-    await this.#queue.configure({ rateLimit: { count: max, periodMs: duration } });
+    await this.#queue.configure({ rateLimit: { count: max, periodMs: duration } }).catch(rethrow);
   }
 
   override async removeConfiguredRateLimit(): Promise<void> {

@@ -5,7 +5,7 @@ import { Raw } from '../protocol/msgpack/raw.ts';
 import { toJson } from '../protocol/msgpack/to-text.ts';
 import { fromTypedJson } from '../protocol/typed-json/parse.ts';
 import { toTypedJson } from '../protocol/typed-json/print.ts';
-import { throwBadRequest, throwConflict, throwUnsupported } from './errors.ts';
+import { rethrow, throwBadRequest, throwConflict, throwUnsupported } from './errors.ts';
 import { STATUSES } from './statuses.ts';
 
 /** The options of BullMQ that have a counterpart. "Duplicate" sends back those that a job shows. */
@@ -164,7 +164,7 @@ export async function addJob(
   value: unknown,
   options: PublishOptions,
 ): Promise<BoardJob> {
-  const { id, added } = await queue.publish(value, options);
+  const { id, added } = await queue.publish(value, options).catch(rethrow);
   if (!added) {
     throwConflict(
       `no job was added, because job ${id} has the key (jobId) ${toJson(options.key)}; wait until it has finished, or use another key`,

@@ -4,16 +4,9 @@ import type {
   JobSchedulerRepeatOptions,
   JobSchedulerUpdateResult,
 } from '@bull-board/api/typings/app';
-import type {
-  JobRecord,
-  PublishOptions,
-  PublishResult,
-  Queue,
-  RaftmqError,
-  RepeatOptions,
-} from '../client/client.ts';
+import type { JobRecord, Queue, RepeatOptions } from '../client/client.ts';
 import { toJson } from '../protocol/msgpack/to-text.ts';
-import { throwBadRequest, throwConflict, throwUnsupported } from './errors.ts';
+import { rethrow, throwConflict, throwUnsupported } from './errors.ts';
 import { addJob, type BoardJob, findReadyTime, toBoardJson, toGroupOption } from './job.ts';
 
 export type Scheduler = Omit<AppJobScheduler, 'queueName'>;
@@ -54,7 +47,7 @@ export async function createScheduler(
   const repeat = toRepeat(schedule);
   const job = await findRepeating(queue, key);
   const options = { key, repeat, group: job?.group, replace: job !== null };
-  const { id, added } = await publish(queue, value, options);
+  const { id, added } = await queue.publish(value, options).catch(rethrow);
   if (job === null && !added) {
     throwConflict(
       `no scheduler was created, because job ${id} has the key ${toJson(key)}; wait until it has finished, or use another ID`,
@@ -74,7 +67,8 @@ export async function updateScheduler(
   // A job that has the limit of its queue must keep following that setting.
   const maxAttempts = job.maxAttempts === info.maxAttempts ? undefined : job.maxAttempts;
   const { value, group, priority } = job;
-  await publish(queue, value, { key, repeat, group, priority, maxAttempts });
+  // Bull Board's own result for an invalid schedule would blame the pattern, even for a wrong time zone.
+  await queue.publish(value, { key, repeat, group, priority, maxAttempts }).catch(rethrow);
   return 'updated';
 }
 
@@ -84,21 +78,6 @@ export async function runScheduler(queue: Queue, key: string): Promise<BoardJob 
   if (job === null) return 'not-found';
   const { value, group, priority, maxAttempts } = job;
   return await addJob(queue, value, { key: `${key}/now`, group, priority, maxAttempts });
-}
-
-/** Bull Board's own result for an invalid schedule would blame the pattern, even for a wrong time zone. */
-async function publish(
-  queue: Queue,
-  value: unknown,
-  options: PublishOptions,
-): Promise<PublishResult> {
-  try {
-    return await queue.publish(value, options);
-  } catch (error) {
-    const { code, message } = error as RaftmqError;
-    if (code === 'BAD_REQUEST') throwBadRequest(message);
-    throw error;
-  }
 }
 
 function toRepeat({

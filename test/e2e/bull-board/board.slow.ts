@@ -9,6 +9,7 @@ import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { testIf } from '../../support/prerequisite.ts';
 import { eventually } from '../../support/wait.ts';
 import { findBrowser, openBrowser } from '../dashboard/browser.ts';
+import { readBlocks } from '../package/manual-checks.ts';
 
 const HOUR_MS = 3_600_000;
 const MARKUP = '<img id=injected src=x onerror=document.title=1>';
@@ -56,7 +57,7 @@ async function startBoard(t: ExecutionContext, settings?: Record<string, unknown
     }
     throw new Error('the stream has ended');
   };
-  return { queue, origin, call, change, list, listData, take };
+  return { queue, origin, serverAdapter, call, change, list, listData, take };
 }
 
 test.serial(
@@ -109,6 +110,8 @@ test.serial('a control that cannot work says why, and changes nothing', async (t
     ['POST', 'add', { data: 1, options: { lifo: true } }, /does not support the job option lifo/],
     ['POST', 'add', { data: 1, options: { priority: 10 } }, /priority/],
     ['POST', 'add', { data: 1, options: { jobId: 'k' } }, /no job was added/],
+    ['PUT', 'rate-limit', { max: 2 ** 50, duration: 1 }, /rateLimit/],
+    ['PUT', 'concurrency', { concurrency: 2 ** 50 }, /maxRunning/],
     ['PUT', `${dead}/retry`, {}, /a later job has its key/],
     ['PUT', `${dead}/promote`, {}, /not delayed/],
     ['PUT', `${running.id}/clean`, {}, /JOB_IS_ACTIVE/],
@@ -117,7 +120,7 @@ test.serial('a control that cannot work says why, and changes nothing', async (t
     ...['x', '0', '9'.repeat(20)].map((it) => ['PUT', `${it}/clean`, {}, /JOB_NOT_FOUND/] as const),
   ] as const) {
     const reply = await change(method, path, body);
-    t.true(reply.http >= 400, path);
+    t.true(reply.http >= 400 && reply.http < 500, path);
     t.regex(JSON.stringify(reply), pattern);
   }
   t.is((await call('PUT', `queues/view-emails/${id}/clean`)).http, 405);
@@ -489,6 +492,64 @@ browserTest(
     await openTab('waiting');
     await see(`group: ${MARKUP}`);
     await see('held: waits for a turn in its group');
+    t.deepEqual(errors, []);
+  },
+);
+
+browserTest(
+  'with the error handler of the manual, every other button works or says why',
+  async (t) => {
+    const { queue, origin, serverAdapter, take } = await startBoard(t);
+    const recipe = readBlocks('docs/bull-board.md')[0]?.code ?? '';
+    const statement = `${/^serverAdapter\.setErrorHandler.*/m.exec(recipe)?.[0]}`;
+    new Function('serverAdapter', statement)(serverAdapter);
+    for (const n of range(2)) await queue.publish(n);
+    for (const _ of range(2)) await (await take()).fail();
+    const { id } = await queue.publish('later', { delayMs: HOUR_MS });
+    const { page, errors, click, see, openTab, choose } = await openBoard(t, origin);
+    /** Submits the dialog that `opening` opens, waits for its effect, and reloads the page. */
+    const confirm = async (opening: Promise<unknown>, effect: () => Promise<unknown>) => {
+      await opening;
+      const buttons = page.locator('[role$=dialog] button');
+      await buttons
+        .filter({ hasText: /^(?:Confirm|Save|Add|Clean|Empty|Remove|Obliterate)/ })
+        .last()
+        .click();
+      await effect();
+      t.is(await page.getByText('Internal server error').count(), 0);
+      await page.reload();
+    };
+    const counts = (expected: Parameters<typeof untilCounts>[1]) => () =>
+      untilCounts(queue, expected);
+    await page.locator('[class^=searchRow] input').fill(`${id}`);
+    await page.keyboard.press('Enter');
+    await page.waitForURL(new RegExp(`/emails/${id}`));
+    await page.getByRole('tab', { name: 'Logs' }).click();
+    await see('raftmq does not support job logs');
+    await confirm(click('Reschedule'), () => see('raftmq does not support rescheduling a job'));
+    await openTab('failed');
+    await confirm(click('Retry all'), counts({ ready: 2, dead: 0 }));
+    await openTab('delayed');
+    await confirm(click('Promote all'), counts({ ready: 3, delayed: 0 }));
+    await confirm(choose('Empty'), counts({ ready: 0 }));
+    await confirm(choose('Add job'), counts({ ready: 1 }));
+    await queue.publish('later', { delayMs: HOUR_MS });
+    await confirm(click('Clean all'), counts({ ready: 1, delayed: 0 }));
+
+    await queue.publish('sales', { key: 'report', repeat: { cron: '0 0 29 2 *' } });
+    await page.goto(`${origin}/job-schedulers`);
+    await click('Edit schedule');
+    await confirm(page.getByRole('textbox', { name: 'Cron pattern' }).fill('0 6 29 2 *'), () =>
+      eventually(async () => (await queue.get({ key: 'report' }))?.repeat?.cron === '0 6 29 2 *'),
+    );
+    await confirm(click('Remove scheduler'), counts({ delayed: 0 }));
+    await page.goto(origin);
+    await click('Board actions');
+    await confirm(page.getByRole('menuitem', { name: 'Pause all' }).click(), () =>
+      eventually(async () => (await queue.info()).paused),
+    );
+    await openTab('waiting');
+    await confirm(choose('Obliterate'), counts({ ready: 0 }));
     t.deepEqual(errors, []);
   },
 );

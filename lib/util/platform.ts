@@ -18,18 +18,17 @@ export function checkPlatform(): void {
 /** Deno ends the process when the file locking addon calls a libuv function that it lacks. */
 export function checkNodeRuntime(): void {
   checkClientRuntime();
-  if (process.versions['deno'] === undefined) return;
-  throw new ConfigError([
-    'a raftmq node cannot run on Deno, which lacks a libuv function that locks the data directory; ' +
-      'run this program with Node.js, or call the HTTP gateway (raftmq gateway) with fetch',
-  ]);
+  if (process.versions['deno']) rejectRuntime('a raftmq node', 'Deno', 'its file lock');
 }
 
 /** Bun ends the process when zeromq.js creates a socket. */
 export function checkClientRuntime(): void {
-  if (process.versions['bun'] === undefined) return;
+  if (process.versions['bun']) rejectRuntime('raftmq', 'Bun', 'zeromq.js');
+}
+
+function rejectRuntime(subject: string, runtime: string, part: string): never {
   throw new ConfigError([
-    'raftmq cannot run on Bun, which lacks libuv functions that zeromq.js needs; ' +
+    `${subject} cannot run on ${runtime}, which lacks a libuv function that ${part} needs; ` +
       'run this program with Node.js, or call the HTTP gateway (raftmq gateway) with fetch',
   ]);
 }

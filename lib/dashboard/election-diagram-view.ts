@@ -34,7 +34,7 @@ export function renderElectionDiagram(
   pixels: number,
 ): TemplateResult {
   const isNarrow = pixels < SCALED_WIDTH_MIN;
-  const width = isNarrow ? pixels : FULL_WIDTH;
+  const width = isNarrow ? Math.max(pixels, 2 * LEFT_MARGIN) : FULL_WIDTH;
   // In a narrow diagram, the length of the gap has a line of its own, below the terms.
   const gapLabelY = isNarrow ? 16 + LINE_HEIGHT : 16;
   const top = gapLabelY + LINE_HEIGHT;
@@ -81,7 +81,7 @@ function renderArrow(arrow: MessageArrow, x: (at: number) => number, y: (id: num
     round(y1 + (y(to) - y1) * drawnFraction),
   ];
   const isRejection = kind.endsWith('Reply') && detail === 0;
-  const suffix = receivedAt === null ? ' (not delivered)' : '';
+  const suffix = receivedAt === null ? ' (no record of its arrival)' : '';
   const end = kind === 'Heartbeat' ? nothing : svg`<circle cx=${x2} cy=${y2} r="2.5" />`;
   return svg`<g class="arrow ${kind}${isRejection ? ' rejected' : ''}">
     <title>node ${from} to node ${to}: ${LABELS[kind](arrow)}${suffix}</title>

@@ -4,7 +4,7 @@ import type { Leadership } from './timeline.ts';
 
 /**
  * One message in the diagram. `sentAt` is null if the sender has no record of it, and `receivedAt`
- * is null if it was not delivered.
+ * is null if the receiver has none.
  */
 export type MessageArrow = {
   readonly from: number;

@@ -7,26 +7,27 @@ import {
   formatNodes,
   formatTime,
 } from './format.ts';
+import type { LiveConnection } from './live.ts';
 import type { DashboardModel } from './model.ts';
 import { formatTarget } from './queue-commands.ts';
 import type { RateKind } from './rates.ts';
 import { formatNodeShare, type Timeline } from './timeline.ts';
 
 /** Summarizes the cluster in one line: the leader and the number of nodes that are up. */
-export function formatHeadline(model: DashboardModel): string {
-  if (model.error !== null) return 'Dashboard unavailable';
+export function formatHeadline({ model, isConnected, error }: LiveConnection): string {
+  if (model.hello && !isConnected) return `Lost connection to node ${model.hello.node}`;
+  if (error !== null) return 'Dashboard unavailable';
+  if (!model.isComplete) return 'Connecting to the cluster';
   const members = model.memberNodes;
-  if (members.length === 0) return 'Connecting to the cluster';
-  if (!model.isConnected) return `Lost connection to node ${model.hello?.node}`;
   const up = members.filter((node) => model.isReachable(node)).length;
   const leader = model.leader;
   const leaderText = leader ? `Node ${leader.id} is the leader` : 'No leader';
   return `${leaderText}, ${formatNodeShare(up, members.length)} ${up === 1 ? 'is' : 'are'} up`;
 }
 
-export function renderSummary(model: DashboardModel, timeline: Timeline) {
+export function renderSummary({ model, isConnected }: LiveConnection, timeline: Timeline) {
   const { hello, members } = model;
-  if (!hello || model.memberNodes.length === 0) return nothing;
+  if (!hello || !isConnected || !model.isComplete) return nothing;
   const leader = model.leader;
   const term = leader?.report?.term;
   const since = timeline.leaderships.find((leadership) => leadership.term === term)?.from;
@@ -44,33 +45,40 @@ function formatFaultTolerance(tolerated: number): string {
   return `The cluster can tolerate ${formatCount(tolerated, 'more voter failure')}.`;
 }
 
-/** Renders a warning if the browser cannot reach its node, or that node cannot reach a quorum. */
-export function renderNotice(model: DashboardModel) {
-  const { hello, error } = model;
-  if (error !== null) return html`<p>${renderInlineCode(`${capitalize(error)}.`)}</p>`;
-  if (!hello || model.memberNodes.length === 0) return nothing;
-  const others = model.memberNodes.filter(({ id }) => id !== hello.node);
-  const reachable = others.filter((node) => model.isReachable(node));
-  const isCutOff = model.isConnected && model.leader === null && model.failuresTolerated < 0;
-  if (model.isConnected && !isCutOff) return nothing;
-  const reachableText =
-    reachable.length === 0 ? 'no other node' : formatNodes(reachable.map(({ id }) => id));
-  const notice = isCutOff
-    ? `Node ${hello.node}, which serves this dashboard, cannot reach a quorum. It is ` +
-      `connected to ${reachableText}. The other nodes may still have a leader.`
-    : `Showing the last data received from node ${hello.node}. The dashboard will reconnect ` +
-      'automatically.';
+/** Renders a warning if the page cannot show the present state, with links to nodes that may. */
+export function renderNotice({ model, isConnected, error }: LiveConnection) {
+  const reason = error && html`<p>${renderInlineCode(`${capitalize(error)}.`)}</p>`;
+  const notice = isConnected
+    ? describeIsolation(model)
+    : `Showing the data of ${formatTime(model.toEpoch())}. The dashboard will reconnect automatically.`;
+  if (notice === null || !model.isComplete) return reason ?? nothing;
   // Nodes that each listen on their own loopback address all report the same URL.
-  const ownUrl = model.memberNodes.find(({ id }) => id === hello.node)?.report?.http;
-  const links = others
-    .filter(({ report }) => report?.http && report.http !== ownUrl)
+  const links = model.memberNodes
+    .filter(({ report }) => report?.http && report.http !== model.localNode?.report?.http)
     .map(({ id, report }) => html`<a href="${report?.http}/">node ${id}</a> `);
-  if (links.length === 0) return html`<p>${notice}</p>`;
-  return html`<p>${notice}</p><p>Try another node: ${links}</p>`;
+  return html`${reason}<p>${notice}</p>${links.length > 0 ? html`<p>Try another node: ${links}</p>` : nothing}`;
+}
+
+/** The health checks that fail while a node does not get or apply the cluster's writes. */
+const LAG_CHECKS = ['member', 'leader', 'database', 'disk', 'replication'];
+
+/** Keys and queues come from the node that serves the dashboard, even if it has missed writes. */
+function describeIsolation(model: DashboardModel): string | null {
+  const { localNode: local } = model;
+  if (local === null) return null;
+  const subject = `Node ${local.id}, which serves this dashboard,`;
+  const caveat = 'Its keys and queues may be out of date';
+  if (model.leader === null && model.failuresTolerated < 0) {
+    const others = model.memberNodes.filter((node) => node !== local && model.isReachable(node));
+    const peers = others.length === 0 ? 'no other node' : formatNodes(others.map(({ id }) => id));
+    return `${subject} cannot reach a quorum. It is connected to ${peers}. ${caveat}, because the other nodes may still have a leader.`;
+  }
+  const problem = model.problems(local).find(({ check }) => LAG_CHECKS.includes(check));
+  return problem ? `${subject} is unhealthy: ${problem.message}. ${caveat}.` : null;
 }
 
 /** Explains to a browser without a login how to get one, and why its link or its last login does not work. */
-export function renderLogin({ hello, loginProblem }: DashboardModel) {
+export function renderLogin({ model: { hello }, loginProblem }: LiveConnection) {
   if (hello?.seesKeys) return nothing;
   const problem =
     loginProblem && html`<p><b>${renderInlineCode(`${capitalize(loginProblem)}.`)}</b></p>`;

@@ -29,7 +29,7 @@ export function renderJobTable(table: JobTable): TemplateResult {
 function renderJob(job: JobRow, { queue, showsState }: JobTable): TemplateResult {
   const { id, state, priority, attempts, key, value, reason } = job;
   return html`<tr>
-    <th scope="row">${id}${showsState ? html`<p class="state">${state}</p>` : nothing}${job.removed ? html`<p class="crashes">Removed, stopping</p>` : nothing}</th>
+    <th scope="row"><a href=${linkTo({ queue, job: `${id}` })}>${id}</a>${showsState ? html`<p class="state">${state}</p>` : nothing}${job.removed ? html`<p class="crashes">Removed, stopping</p>` : nothing}</th>
     <td data-label="Priority">${priority}</td>
     <td data-label="Attempts">${attempts} of ${job.maxAttempts}${renderCrashes(job)}${renderShutdowns(job)}</td>
     <td class="times">${renderTimes(job)}</td>

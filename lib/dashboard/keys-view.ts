@@ -1,6 +1,6 @@
 import { html, nothing, type TemplateResult } from 'lit-html';
 import { repeat } from 'lit-html/directives/repeat.js';
-import type { KeyDetails, KeyListing, KeyVersion } from '../protocol/dashboard-events.ts';
+import type { KeyDetails, KeyListing } from '../protocol/dashboard-events.ts';
 import { printable, unambiguous } from '../util/characters.ts';
 import { formatCount, formatInteger } from './format.ts';
 import type { DashboardModel } from './model.ts';
@@ -24,7 +24,7 @@ export function renderKeys({ keys, changedKeys }: DashboardModel): TemplateResul
         <small title="Revision of the last write">${formatInteger(rev)}</small>
       </button></li>`,
   );
-  return html`${selected && renderSelectedKey(selected, keys.versions)}
+  return html`${selected && renderSelectedKey(selected, keys)}
     <ul class="keys">${rows}</ul>
     <p class="muted">${describeListing(keys)}</p>`;
 }
@@ -35,23 +35,37 @@ function describeListing({ prefix, keys, more }: SuccessfulListing): string {
   return prefix === '' ? 'There are no keys yet.' : 'No keys match this prefix.';
 }
 
-function renderSelectedKey(selected: KeyDetails, versions: readonly KeyVersion[]): TemplateResult {
-  const earlier = [...versions].reverse().slice(selected.found ? 1 : 0);
-  const rows = earlier.map(([rev, value]) => {
-    const content =
+function renderSelectedKey(selected: KeyDetails, listing: SuccessfulListing): TemplateResult {
+  const { versions, opened, isSearching } = listing;
+  const earlier = versions.filter(
+    ([rev]) => !isSearching && !(selected.found && rev >= selected.rev),
+  );
+  const rows = earlier.toReversed().map(([rev, value]) => {
+    const preview =
       value === null
         ? html`<span class="muted">deleted</span>`
-        : html`<span>${printable(value)}</span>`;
+        : html`<button type="button" data-do="key" data-key=${selected.key} data-rev=${rev}
+            title="Show the whole value">${printable(value)}</button>`;
+    const content = opened?.[0] === rev && opened[1] !== null ? renderValue(opened[1]) : preview;
     return html`<li><small>${formatInteger(rev)}</small>${content}</li>`;
   });
+  const isCut = selected.found && earlier.length < selected.version - 1;
+  const omission = isCut
+    ? 'Older versions are no longer kept, or exceed the length of this list.'
+    : '';
   return html`<article class="selected">
     <div class="head">
-      <h3>${unambiguous(selected.key)}</h3><button type="button" data-do="close">Close</button>
+      <h3>${unambiguous(selected.key)}</h3><button type="button" data-do="key">Close</button>
     </div>
-    ${selected.found ? html`<pre tabindex="0">${prettyPrint(selected.value).split('\n').map(printable).join('\n')}</pre>` : nothing}
+    ${selected.found ? renderValue(selected.value) : nothing}
     <p class="muted">${describeKey(selected)}</p>
-    ${earlier.length > 0 ? html`<h4>Previous versions</h4><ol>${rows}</ol>` : nothing}
+    ${rows.length > 0 ? html`<h4>Previous versions</h4><ol>${rows}</ol>` : nothing}
+    <p class="muted">${isSearching ? 'Searching for previous versions…' : omission}</p>
   </article>`;
+}
+
+function renderValue(text: string): TemplateResult {
+  return html`<pre tabindex="0">${prettyPrint(text).split('\n').map(printable).join('\n')}</pre>`;
 }
 
 function describeKey(selected: KeyDetails): string {

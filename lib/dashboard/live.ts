@@ -1,10 +1,11 @@
-import type { DashboardMessage, KeyListing, KeyQuery } from '../protocol/dashboard-events.ts';
+import type { DashboardMessage } from '../protocol/dashboard-events.ts';
 import { TOKEN_HEADER } from '../protocol/dashboard-token-header.ts';
-import type { DashboardModel } from './model.ts';
+import { DashboardModel } from './model.ts';
 
 /** The node sends data at least once per second, so a connection that is idle this long is dead. */
 const IDLE_TIMEOUT_MS = 4000;
 const RECONNECT_DELAY_MS = 700;
+const LOOK_TIMEOUT_MS = 10_000;
 /**
  * A hidden tab closes its connection after this time, because browsers allow only a few connections
  * per origin.
@@ -20,14 +21,19 @@ const SESSION_STORAGE_KEY = `raftmq session${location.pathname === '/' ? '' : ` 
  * sent to every service on the same host.
  */
 export class LiveConnection {
-  readonly #model: DashboardModel;
+  /** The state from the latest connection. It stays when that ends. */
+  model = new DashboardModel();
+  isConnected = false;
+  /** Why the node or a proxy rejected the latest connection. */
+  error: string | null = null;
+  /** Why a link did not log in, or that a login has ended. It stays until the browser is logged in. */
+  loginProblem: string | null = null;
   readonly #onChange: (message: DashboardMessage | null) => void;
   #connection: AbortController | null = null;
   #idleTimer: ReturnType<typeof setTimeout> | undefined;
   #hiddenTimer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(model: DashboardModel, onChange: (message: DashboardMessage | null) => void) {
-    this.#model = model;
+  constructor(onChange: (message: DashboardMessage | null) => void) {
     this.#onChange = onChange;
     document.addEventListener('visibilitychange', () => {
       clearTimeout(this.#hiddenTimer);
@@ -63,67 +69,57 @@ export class LiveConnection {
       (): Reply => ({ error: 'the login request failed; open the login link again' }),
     );
     if (session) localStorage.setItem(SESSION_STORAGE_KEY, session);
-    else this.#updateModel({ loginProblem: error ?? null });
-  }
-
-  /** Returns null if the browser may not read keys or the request fails. */
-  queryKeys({ prefix, key }: KeyQuery): Promise<KeyListing | null> {
-    return look({ prefix, ...(key !== null && { key }) });
-  }
-
-  /** Reads what the address of the page asks for. Returns null like `queryKeys`. */
-  queryPage<Result>(): Promise<Result | null> {
-    return look(Object.fromEntries(new URLSearchParams(location.search)));
+    else this.loginProblem = error ?? null;
   }
 
   async #run(): Promise<void> {
     while (!document.hidden || this.#connection === null) {
       this.#connection = new AbortController();
-      try {
-        await this.#readStream(this.#connection.signal);
-      } catch {
-        // Every failure is handled by reconnecting.
-      }
+      // Every failure is handled by reconnecting.
+      this.error = await this.#readStream(this.#connection.signal).catch(() => null);
       clearTimeout(this.#idleTimer);
-      this.#updateModel({ isConnected: false });
+      this.isConnected = false;
+      this.#onChange(null);
       if (document.hidden) break;
       await new Promise((resolve) => setTimeout(resolve, RECONNECT_DELAY_MS));
     }
     this.#connection = null;
   }
 
-  async #readStream(signal: AbortSignal): Promise<void> {
+  /** Resolves when the stream ends, with the reason if it was rejected. */
+  async #readStream(signal: AbortSignal): Promise<string | null> {
     this.#resetIdleTimer();
     const response = await request('live', { signal });
-    if (!response.ok) {
-      const { error } = (await response.json()) as { error: string };
-      return this.#updateModel({ error });
-    }
-    this.#updateModel({ isConnected: true });
+    if (!response.ok) return (await readReply(response)).error ?? null;
     let partialLine = '';
     const reader = (response.body as ReadableStream<Uint8Array<ArrayBuffer>>)
       .pipeThrough(new TextDecoderStream())
       .getReader();
     for (;;) {
       const { value, done } = await reader.read();
-      if (done) return;
+      if (done) return null;
       this.#resetIdleTimer();
       const lines = (partialLine + value).split('\n');
       partialLine = lines.pop() ?? '';
       for (const line of lines) {
-        if (!line.startsWith('data: ')) continue;
-        const message = JSON.parse(line.slice(6)) as DashboardMessage;
-        this.#model.handleMessage(message, performance.now());
-        this.#onChange(message);
+        if (line.startsWith('data: ')) this.#receive(JSON.parse(line.slice(6)));
       }
+      this.model.now = performance.now();
+      this.#onChange(null);
     }
   }
 
-  #updateModel(
-    state: Partial<Pick<DashboardModel, 'isConnected' | 'error' | 'loginProblem'>>,
-  ): void {
-    Object.assign(this.#model, state);
-    this.#onChange(null);
+  #receive(message: DashboardMessage): void {
+    if ('hello' in message) {
+      const { hello } = this.model;
+      // Reload the scripts if the node has restarted with a different version.
+      if (hello && hello.version !== message.hello.version) location.reload();
+      if (message.hello.seesKeys) this.loginProblem = null;
+      else if (hello?.seesKeys) this.loginProblem = 'your login has ended';
+      [this.model, this.isConnected, this.error] = [new DashboardModel(), true, null];
+    }
+    this.model.handleMessage(message, performance.now());
+    this.#onChange(message);
   }
 
   #resetIdleTimer(): void {
@@ -132,20 +128,21 @@ export class LiveConnection {
   }
 }
 
-async function look<Result>(params: Record<string, string>): Promise<Result | null> {
-  try {
-    const response = await request(`look?${new URLSearchParams(params)}`, { method: 'POST' });
-    return response.ok ? ((await response.json()) as Result) : null;
-  } catch {
-    return null;
-  }
+/** Reads keys, queues or jobs. A failure is a result too, so that it replaces the previous data. */
+export async function look<Result>(query: string): Promise<Result | { readonly problem: string }> {
+  const init = { method: 'POST', signal: AbortSignal.timeout(LOOK_TIMEOUT_MS) };
+  const reply = await request(`look${query}`, init).then(
+    readReply,
+    (): Reply => ({ error: 'the node did not reply' }),
+  );
+  return reply.error ? { problem: `Cannot read the data: ${reply.error}.` } : (reply as Result);
 }
 
 type Reply = { readonly session?: string; readonly error?: string };
 
 /** Reads a JSON reply of the node. Any other reply is the error page of a proxy. */
 function readReply(response: Response): Promise<Reply> {
-  const error = `a proxy rejected the login with HTTP status ${response.status}`;
+  const error = `a proxy replied with HTTP status ${response.status}`;
   return response.json().catch(() => ({ error }));
 }
 

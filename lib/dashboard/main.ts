@@ -1,6 +1,6 @@
 /** The entry point of the dashboard in the browser. It connects the model to the views. */
 import { nothing, render } from 'lit-html';
-import type { DashboardHello, JobListing, QueueResults } from '../protocol/dashboard-events.ts';
+import type { JobListing, KeyListing, QueueResults } from '../protocol/dashboard-events.ts';
 import { parseJobQuery, parseQueueQuery } from '../protocol/dashboard-query.ts';
 import { buildElectionDiagram } from './election-diagram.ts';
 import { renderElectionDiagram } from './election-diagram-view.ts';
@@ -13,8 +13,8 @@ import {
   renderSummary,
 } from './headline.ts';
 import { renderKeys } from './keys-view.ts';
-import { LiveConnection } from './live.ts';
-import { DashboardModel } from './model.ts';
+import { LiveConnection, look } from './live.ts';
+import { linkTo } from './navigation.ts';
 import { renderLegend, renderNodes } from './nodes-view.ts';
 import { QueuePage } from './queue-page.ts';
 import { renderQueuePage } from './queue-page-view.ts';
@@ -35,7 +35,7 @@ import {
 
 /** The shortest time between two renders. */
 const RENDER_DELAY_MS = 250;
-/** The longest time between two renders. */
+/** The interval at which the figures, the timeline and the pages of queues are updated. */
 const REFRESH_MS = 1000;
 
 const selection = {
@@ -44,42 +44,50 @@ const selection = {
   /** The term whose election is shown, or null for the latest. */
   term: null as number | null,
   key: null as string | null,
+  /** The revision of the key's earlier version that is shown in full. */
+  rev: null as string | null,
 };
 
 /** The address can select a queue or a search for queues, which then replaces the page of the cluster. */
 const params = new URLSearchParams(location.search);
 const [jobQuery, queueQuery] = [parseJobQuery(params), parseQueueQuery(params)];
 const showsCluster = jobQuery === null && queueQuery === null;
-const queuePage = jobQuery && new QueuePage(jobQuery);
-let queueResults: QueueResults = { rows: [], next: null, problem: 'Loading the queues…' };
-const model = new DashboardModel();
+let queuePage = jobQuery && new QueuePage(jobQuery);
+let queueResults: QueueResults | null = null;
+let isReadingPage = false;
 let timeline: Timeline = { leaderships: [], outages: [], items: [] };
 /** The model's `eventsVersion` at the last full render. */
 let renderedEventsVersion = -1;
 /** The second of `model.now` in which the last full render ran. */
 let renderedSecond = -1;
 let isRenderScheduled = false;
-/** The raftmq version that served these scripts. */
-let loadedVersion: string | null = null;
 
-const live = new LiveConnection(model, (message) => {
-  if (message && 'hello' in message) onHello(message.hello);
-  if (message && 'report' in message) refreshKeys();
+const live = new LiveConnection((message) => {
+  if (message && 'hello' in message) reset();
+  if (message && 'report' in message && !keyQuery.isPending) {
+    if (keyQuery.applied !== live.model.localNode?.report?.applied) void queryKeys();
+  }
   scheduleRender();
 });
 
-function onHello({ version }: DashboardHello): void {
-  // Reload the scripts if the node has restarted with a different version.
-  if (loadedVersion !== null && loadedVersion !== version) location.reload();
-  loadedVersion = version;
+/** Forgets what an earlier connection has shown. */
+function reset(): void {
+  queuePage = jobQuery && new QueuePage(jobQuery);
+  [queueResults, renderedEventsVersion, renderedSecond] = [null, -1, -1];
+  timeline = buildTimeline(live.model);
   void queryKeys();
   void refreshQueuePage();
 }
 
 async function refreshQueuePage(): Promise<void> {
-  if (showsCluster || !model.isConnected || !model.hello?.seesKeys) return;
-  await queuePage?.refresh(() => live.queryPage<JobListing>());
-  if (queueQuery) queueResults = (await live.queryPage<QueueResults>()) ?? queueResults;
+  const { model, isConnected } = live;
+  if (showsCluster || !isConnected || !model.hello?.seesKeys || isReadingPage) return;
+  isReadingPage = true;
+  const result = await look<JobListing | QueueResults>(location.search);
+  isReadingPage = false;
+  if (model !== live.model) return;
+  if (queuePage) queuePage.update(result as JobListing, performance.now());
+  else queueResults = result as QueueResults;
   scheduleRender();
 }
 
@@ -101,62 +109,61 @@ function scheduleRender(): void {
 }
 
 /**
- * Renders the dashboard. The statistics and the timeline update only once per second, so that they
- * stay readable.
+ * Renders the dashboard. The figures and the timeline update only once per second or for an event, so
+ * that they stay readable.
  * @param isUserAction Render everything immediately, because the user changed the selection.
  */
 function renderAll(isUserAction = false): void {
-  // Time stops while disconnected, so that the last known state stays on screen.
-  if (model.isConnected) model.now = performance.now();
-  renderCluster();
+  const { model } = live;
+  renderHeader();
+  element('cluster').hidden = !model.isComplete || !showsCluster;
+  element('queue-page').hidden = model.hello === null || showsCluster;
   if (!model.hello?.seesKeys) renderInto('queue-page', nothing);
   else if (queuePage) renderInto('queue-page', renderQueuePage(queuePage, model.hello.target));
   else if (queueQuery) renderInto('queue-page', renderQueueResults(queueQuery, queueResults));
-  renderQueueSection();
-  element('store').hidden = !model.hello?.seesKeys;
-  renderInto('keys', renderKeys(model));
-  const second = Math.floor(model.now / REFRESH_MS);
-  if (second === renderedSecond && !isUserAction) return;
-  renderedSecond = second;
-  const hasNewEvents = renderedEventsVersion !== model.eventsVersion;
-  renderedEventsVersion = model.eventsVersion;
-  if (hasNewEvents) timeline = buildTimeline(model);
-  renderInto('figures', renderStats(model));
-  renderTimelineSection();
-  if (hasNewEvents || isUserAction) renderElection();
-}
-
-function renderCluster(): void {
-  const headline = formatHeadline(model);
-  document.title = `${headline} · ${model.hello?.cluster ?? 'raftmq'}`;
-  renderInto('headline', headline);
-  renderInto('summary', renderSummary(model, timeline));
-  renderInto('notice', renderNotice(model));
-  renderInto('login', renderLogin(model));
-  element('cluster').hidden = model.memberNodes.length === 0 || !showsCluster;
-  element('queue-page').hidden = model.hello === null || showsCluster;
   renderInto('nodes', renderNodes(model));
   renderInto('legend', renderLegend(model));
-  document.body.classList.toggle('stale', !model.isConnected);
+  element('queues').hidden = model.queues.count === 0;
+  renderInto('queues-summary', describeQueues(model));
+  renderInto('queue-search', renderQueueSearch(''));
+  renderInto('queue-table', renderQueues(model.queues.rows));
+  element('store').hidden = !model.hello?.seesKeys;
+  renderInto('keys', renderKeys(model));
+  const second = model.isComplete ? Math.floor(model.now / REFRESH_MS) : -1;
+  const hasNewEvents = renderedEventsVersion !== model.eventsVersion;
+  if (second === renderedSecond && !hasNewEvents && !isUserAction) return;
+  const isFirst = renderedSecond === -1;
+  [renderedSecond, renderedEventsVersion] = [second, model.eventsVersion];
+  if (hasNewEvents || isFirst) timeline = buildTimeline(model);
+  renderInto('figures', renderStats(model));
+  renderTimelineSection();
+  if (hasNewEvents || isFirst || isUserAction) renderElection();
+}
+
+function renderHeader(): void {
+  const headline = formatHeadline(live);
+  document.title = `${headline} · ${live.model.hello?.cluster ?? 'raftmq'}`;
+  renderInto('headline', headline);
+  renderInto('summary', renderSummary(live, timeline));
+  renderInto('notice', renderNotice(live));
+  renderInto('login', renderLogin(live));
+  document.body.classList.toggle('stale', !live.isConnected);
 }
 
 /**
- * Renders the timeline, which stays scrolled to the present unless the user has scrolled back. The
- * event list follows the visible range.
+ * Renders the timeline, and the events up to its right edge. It scrolls from right to left, so it stays
+ * at the present when its size changes.
  */
 function renderTimelineSection(): void {
-  const container = element('timeline');
   // A node's clock may be ahead of the browser's, but no event should appear in the future.
-  const now = Math.max(Date.now(), timeline.items[0]?.at ?? 0);
-  const isAtEnd = container.scrollLeft + container.clientWidth >= container.scrollWidth - 2;
+  const now = Math.max(live.model.toEpoch(), timeline.items[0]?.at ?? 0);
   const range = chooseTimeRange(timeline, selection.span, now);
-  const ids = model.memberNodes.map(({ id }) => id);
+  const ids = live.model.memberNodes.map(({ id }) => id);
   renderInto('spans', renderSpanButtons(selection.span));
   renderInto('timeline', renderTimeline(timeline, ids, range, selectedElection()?.term ?? null));
-  if (isAtEnd) container.scrollLeft = container.scrollWidth;
-  const rightEdgeFraction = (container.scrollLeft + container.clientWidth) / container.scrollWidth;
-  const until = isAtEnd ? now : range.from + rightEdgeFraction * (range.to - range.from);
-  renderInto('items', renderEventList(timeline.items, until, now));
+  const { scrollLeft, scrollWidth } = element('timeline');
+  const until = scrollLeft > -2 ? null : now + (scrollLeft / scrollWidth) * (now - range.from);
+  renderInto('items', renderEventList(timeline.items, until));
 }
 
 function selectedElection() {
@@ -167,7 +174,7 @@ function selectedElection() {
 function renderElection(): void {
   const leadership = selectedElection();
   element('election').hidden = leadership === null;
-  if (leadership === null || !showsCluster) return;
+  if (leadership === null || element('cluster').hidden) return;
   const previous = timeline.leaderships[timeline.leaderships.indexOf(leadership) - 1] ?? null;
   const isLast = leadership === timeline.leaderships.at(-1);
   const { term, node, gapMs } = leadership;
@@ -178,16 +185,9 @@ function renderElection(): void {
     : '';
   renderInto('election-title', `${title} (term ${term})`);
   renderInto('election-summary', capitalize(`${gap}${reason}`));
-  const ids = model.memberNodes.map(({ id }) => id);
-  const diagram = buildElectionDiagram(model, leadership, previous);
+  const ids = live.model.memberNodes.map(({ id }) => id);
+  const diagram = buildElectionDiagram(live.model, leadership, previous);
   renderInto('diagram', renderElectionDiagram(diagram, ids, element('diagram').clientWidth));
-}
-
-function renderQueueSection(): void {
-  element('queues').hidden = model.queues.count === 0;
-  renderInto('queues-summary', describeQueues(model.queues));
-  renderInto('queue-search', renderQueueSearch(''));
-  renderInto('queue-table', renderQueues(model.queues.rows));
 }
 
 /**
@@ -197,40 +197,34 @@ function renderQueueSection(): void {
 const keyQuery = { sequence: 0, isPending: false, applied: -1 };
 
 async function queryKeys(): Promise<void> {
+  const { model } = live;
   if (!model.hello?.seesKeys || !showsCluster) return;
   keyQuery.sequence += 1;
   const { sequence } = keyQuery;
   Object.assign(keyQuery, { isPending: true, applied: model.localNode?.report?.applied });
   const { value: prefix } = element('prefix') as HTMLInputElement;
-  const result = await live.queryKeys({ prefix, key: selection.key });
+  const result = await look<KeyListing>(linkTo({ prefix, key: selection.key, rev: selection.rev }));
   if (sequence !== keyQuery.sequence) return;
   keyQuery.isPending = false;
-  if (result === null || 'problem' in result) keyQuery.applied = -1;
-  if (result !== null && model.hello.seesKeys) model.updateKeys(result);
+  // The next report repeats a query that has failed, or that has not found all versions yet.
+  if ('problem' in result || result.isSearching) keyQuery.applied = -1;
+  model.updateKeys(result);
   scheduleRender();
-}
-
-function refreshKeys(): void {
-  if (!keyQuery.isPending && keyQuery.applied !== model.localNode?.report?.applied)
-    void queryKeys();
-}
-
-function selectKey(key: string | null): void {
-  selection.key = key;
-  void queryKeys();
 }
 
 const ACTIONS: Readonly<Record<string, (data: DOMStringMap) => void>> = {
   span: ({ ms }) => {
-    selection.span = Number(ms);
-    element('timeline').scrollLeft = element('timeline').scrollWidth;
+    selection.span = Number(ms ?? selection.span);
+    element('timeline').scrollLeft = 0;
   },
   election: ({ term }) => {
     selection.term = Number(term);
     element('election').scrollIntoView({ block: 'nearest', behavior: 'smooth' });
   },
-  key: ({ key }) => selectKey(key ?? null),
-  close: () => selectKey(null),
+  key: ({ key = null, rev = null }) => {
+    Object.assign(selection, { key, rev });
+    void queryKeys();
+  },
 };
 
 document.addEventListener('click', ({ target }) => {
@@ -242,6 +236,5 @@ document.addEventListener('click', ({ target }) => {
 element('prefix').addEventListener('input', () => void queryKeys());
 element('timeline').addEventListener('scroll', renderTimelineSection);
 addEventListener('resize', renderElection);
-setInterval(scheduleRender, REFRESH_MS);
 setInterval(refreshQueuePage, REFRESH_MS);
 await live.open();

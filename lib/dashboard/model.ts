@@ -25,8 +25,6 @@ const MAX_RETAINED_EVENTS = 2000;
  */
 const LATE_REPORT_MS = 1000;
 
-const NO_QUEUES: QueueListing = { count: 0, rows: [] };
-
 export type DisplayRole = 'leader' | 'follower' | 'learner' | 'precandidate' | 'candidate' | 'down';
 
 export type NodeModel = NodeTimeline & {
@@ -37,69 +35,76 @@ export type NodeModel = NodeTimeline & {
   readonly rates: Rates;
 };
 
-/** The dashboard state, built from the node's messages. All views render from this model. */
+/**
+ * The state of the cluster, built from the messages of one connection. Each connection has a new model,
+ * because the node may since have been replaced by one of another cluster, or the login may have ended.
+ */
 export class DashboardModel {
   hello: DashboardHello | null = null;
-  /** The time being displayed, on the browser's clock. */
+  /** When the node last sent anything, on the browser's clock. Time stops here if it falls silent. */
   now = 0;
-  isConnected = false;
-  /** Why the node rejected the connection. */
-  error: string | null = null;
-  /** Why a link did not log in, or that a login has ended. It stays until the browser is logged in. */
-  loginProblem: string | null = null;
+  #openedAt = 0;
   readonly nodes = new Map<number, NodeModel>();
   readonly #disconnectedAt = new Map<number, number>();
   readonly rates = new Rates();
   keys: KeyListing | null = null;
   /** The listed keys that changed most recently, for highlighting. */
   changedKeys: ReadonlySet<string> = new Set();
-  queues = NO_QUEUES;
+  queues: QueueListing = { count: 0, rows: [] };
+  /** When `queues` arrived. The node sends nothing while it cannot read them. */
+  queuesAt = 0;
   /** Increases whenever timeline events arrive. */
   eventsVersion = 0;
+  /**
+   * Whether enough is known to call a node down. That is so once the leader and all its peers are
+   * reachable, or after the time in which they must report.
+   */
+  isComplete = false;
 
   handleMessage(message: DashboardMessage, now: number): void {
-    this.error = null;
-    if ('hello' in message) {
-      if (message.hello.seesKeys) this.loginProblem = null;
-      else if (this.hello?.seesKeys) this.#endLogin();
-      this.hello = message.hello;
-      // The node sends no listing if the queues are gone, or if this viewer may no longer see them.
-      this.queues = NO_QUEUES;
-    } else if ('queues' in message) this.queues = message.queues;
+    if ('hello' in message) [this.hello, this.#openedAt] = [message.hello, now];
+    else if ('queues' in message) [this.queues, this.queuesAt] = [message.queues, now];
     else if ('report' in message) {
-      const node = Object.assign(this.#node(message.node), {
-        report: message.report,
-        lastReportAt: now,
-      });
+      const node = this.#node(message.node);
+      [node.report, node.lastReportAt] = [message.report, now];
       if (node === this.localNode) this.#trackLinks(message.report, now);
       for (const rates of [node.rates, this.rates]) rates.record(node.id, message.report, now);
+      const isLate = now - this.#openedAt > REPORT_TIMEOUT_MS && this.memberNodes.length > 0;
+      this.isComplete ||= isLate || this.#haveAllReported();
     } else {
       this.eventsVersion += 1;
       addToTimeline(this.#node(message.node), message.news, MAX_RETAINED_EVENTS);
     }
   }
 
-  /** Forgets what only a login may see. The nodes send their events again, without the data. */
-  #endLogin(): void {
-    this.loginProblem = 'your login has ended';
-    this.keys = null;
-    for (const { events } of this.nodes.values()) events.clear();
-    this.eventsVersion += 1;
+  #haveAllReported(): boolean {
+    const links = this.leader?.report?.links;
+    if (links === undefined || this.failuresTolerated < 0) return false;
+    return links.every((id) => this.isReachable(this.#node(id)));
+  }
+
+  /** Returns whether something that arrived at `at` should have been followed by more. */
+  isOverdue(at: number): boolean {
+    return this.now - at > REPORT_TIMEOUT_MS;
+  }
+
+  /** Converts a time on the browser's clock to ms since the epoch. */
+  toEpoch(at = this.now): number {
+    return Date.now() - (performance.now() - at);
   }
 
   #node(id: number): NodeModel {
-    const known = this.nodes.get(id);
-    if (known) return known;
-    const node = {
-      id,
-      report: null,
-      lastReportAt: Number.NEGATIVE_INFINITY,
-      events: new Map(),
-      messages: new Map(),
-      rates: new Rates(),
-    };
-    this.nodes.set(id, node);
-    return node;
+    if (!this.nodes.has(id)) {
+      const timeline = { events: new Map(), messages: new Map() };
+      this.nodes.set(id, {
+        id,
+        report: null,
+        lastReportAt: -Infinity,
+        rates: new Rates(),
+        ...timeline,
+      });
+    }
+    return this.nodes.get(id) as NodeModel;
   }
 
   get localNode(): NodeModel | null {
@@ -107,13 +112,8 @@ export class DashboardModel {
   }
 
   get members(): NodeReport['members'] {
-    const configurations = [...this.nodes.values()].flatMap(({ report }) =>
-      report ? [report.members] : [],
-    );
-    return configurations.reduce(
-      (newest, candidate) => (candidate.index > newest.index ? candidate : newest),
-      NO_MEMBERS,
-    );
+    const known = [...this.nodes.values()].map(({ report }) => report?.members ?? NO_MEMBERS);
+    return known.reduce((newest, it) => (it.index > newest.index ? it : newest), NO_MEMBERS);
   }
 
   get memberNodes(): readonly NodeModel[] {
@@ -127,13 +127,13 @@ export class DashboardModel {
   }
 
   isReachable(node: NodeModel): boolean {
-    if (node.id === this.hello?.node) return this.isConnected;
-    const lostAt = this.#disconnectedAt.get(node.id);
-    if (this.now - node.lastReportAt > REPORT_TIMEOUT_MS) {
+    if (this.isOverdue(node.lastReportAt)) {
       // Until its first report arrives, the state of the peer connection decides.
       return node.report === null && this.localNode?.report?.links.includes(node.id) === true;
     }
-    return lostAt === undefined || node.lastReportAt > lostAt + LATE_REPORT_MS;
+    const lostAt = this.#disconnectedAt.get(node.id);
+    if (lostAt === undefined || node === this.localNode) return true;
+    return node.lastReportAt > lostAt + LATE_REPORT_MS;
   }
 
   updateKeys(keys: KeyListing): void {

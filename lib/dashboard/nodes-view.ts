@@ -14,6 +14,7 @@ const WINDOW_SECONDS = 5;
 /** A follower that lags by at most this many seconds of writes is shown as keeping up. */
 const IN_FLIGHT_SECONDS = 1;
 const WIDTH = 1000;
+const ROLE_LABELS: Record<string, string> = { precandidate: 'pre-candidate', down: 'unreachable' };
 
 /** The range of log indexes that the bars show, and the commit index of the cluster. */
 type LogWindow = { readonly from: number; readonly to: number; readonly commit: number };
@@ -75,7 +76,7 @@ function renderNode(node: NodeModel, role: DisplayRole, context: RowContext): Te
     <div class="identity">
       <span class="dot" aria-hidden="true"></span>
       <h3>Node ${id}</h3>
-      <span class="role">${ROLE_LABELS[role]}</span>
+      <span class="role">${ROLE_LABELS[role] ?? role}</span>
       <p>${report ? describeNode(report, context) : 'no data'}</p>
       ${report?.space ? html`<p>${describeData(report.space)}</p>` : nothing}
     </div>
@@ -97,15 +98,6 @@ function describeNode({ term, logBytes, version }: NodeReport, { model }: RowCon
 function describeData({ data, dataLimit }: DataReport): string {
   return `data ${formatBytes(data)}${dataLimit === null ? '' : ` of ${formatBytes(dataLimit)}`}`;
 }
-
-const ROLE_LABELS: Readonly<Record<DisplayRole, string>> = {
-  leader: 'leader',
-  follower: 'follower',
-  learner: 'learner',
-  precandidate: 'pre-candidate',
-  candidate: 'candidate',
-  down: 'unreachable',
-};
 
 function renderLogBar(
   { report }: NodeModel,

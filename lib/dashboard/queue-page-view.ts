@@ -153,15 +153,15 @@ function renderCommands(
       ? [`Deliver ${noun} again`, `--resume${scope}`]
       : [`Stop delivering ${noun}`, `--pause${scope}`],
   ];
-  // A real ID would change under the cursor, and could make a user remove the wrong job.
+  // In a list, a real ID would change under the cursor, and could make a user remove the wrong job.
+  const own = jobs.find(({ id }) => `${id}` === query.job);
+  const id = own?.id ?? 'ID';
+  const has = (wanted: string): boolean => (own ? [own] : jobs).some((it) => it.state === wanted);
   if (jobs.length > 0)
-    actions.push(['Show a whole job', '--get ID'], ['Remove a job', '--remove ID']);
-  if (dead > 0) {
-    actions.push(['Retry one dead letter', '--retry ID']);
-    actions.push([`Retry ${formatCount(dead, 'dead letter')}`, `--retry-dead${scope}`]);
-  }
-  if (jobs.some((it) => it.state === 'delayed'))
-    actions.push(['Make a job ready now', '--promote ID']);
+    actions.push(['Show a whole job', `--get ${id}`], ['Remove a job', `--remove ${id}`]);
+  if (has('dead')) actions.push(['Retry one dead letter', `--retry ${id}`]);
+  if (dead > 0) actions.push([`Retry ${formatCount(dead, 'dead letter')}`, `--retry-dead${scope}`]);
+  if (has('delayed')) actions.push(['Make a job ready now', `--promote ${id}`]);
   if (isByState(query) && shownState) actions.push(describePurge(shownState));
   if (group) actions.push(['Remove its waiting and dead jobs', `--purge${scope}`]);
   const settings = `--max-attempts ${info.maxAttempts} --backoff ${info.backoff}`;

@@ -11,19 +11,9 @@ export class QueuePage {
   readonly query: JobQuery;
   listing: JobListing | null = null;
   #samples: readonly Sample[] = [];
-  #isPending = false;
 
   constructor(query: JobQuery) {
     this.query = query;
-  }
-
-  /** Reads the queue again, unless the last read is still pending. A failed read changes nothing. */
-  async refresh(read: () => Promise<JobListing | null>): Promise<void> {
-    if (this.#isPending) return;
-    this.#isPending = true;
-    const listing = await read();
-    this.#isPending = false;
-    if (listing !== null) this.update(listing, performance.now());
   }
 
   update(listing: JobListing, atMs: number): void {

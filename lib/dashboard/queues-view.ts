@@ -1,11 +1,13 @@
 import { html, type TemplateResult } from 'lit-html';
 import { repeat } from 'lit-html/directives/repeat.js';
-import type { QueueListing, QueueResults, QueueRow } from '../protocol/dashboard-events.ts';
+import type { QueueSummary } from '../protocol/client/queue-fields.ts';
+import type { QueueResults } from '../protocol/dashboard-events.ts';
 import type { QueueQuery } from '../protocol/dashboard-query.ts';
 import { LIMIT_LABELS } from '../protocol/group-waits.ts';
 import { formatBytes } from '../util/bytes.ts';
 import { printable, unambiguous } from '../util/characters.ts';
-import { formatCount, formatDuration, formatInteger } from './format.ts';
+import { formatCount, formatDuration, formatInteger, formatTime } from './format.ts';
+import type { DashboardModel } from './model.ts';
 import { linkTo, renderPages, renderSearch } from './navigation.ts';
 
 const COLUMNS = [
@@ -23,7 +25,7 @@ const COLUMNS = [
  * Renders the queues in the order of their names, so that rows stay in place. Names are untrusted
  * input and must only be rendered as text.
  */
-export function renderQueues(rows: readonly QueueRow[]): TemplateResult {
+export function renderQueues(rows: readonly QueueSummary[]): TemplateResult {
   const sorted = [...rows].sort((a, b) => (a.queue < b.queue ? -1 : 1));
   const hasCompleted = rows.some(({ completed }) => completed !== undefined);
   const columns = COLUMNS.filter((name) => name !== 'Completed' || hasCompleted);
@@ -41,9 +43,11 @@ export function renderQueueSearch(prefix: string): TemplateResult {
   return renderSearch("Start of a queue's name", {}, 'queues', prefix);
 }
 
+const LOADING: QueueResults = { problem: 'Loading the queues…' };
+
 /** Renders the page that lists all queues, or those with a prefix. */
-export function renderQueueResults({ prefix }: QueueQuery, results: QueueResults): TemplateResult {
-  const { rows, next, problem = 'No queue has such a name.' } = results;
+export function renderQueueResults({ prefix }: QueueQuery, results: QueueResults | null) {
+  const { rows = [], next = null, problem = 'No queue has such a name.' } = results ?? LOADING;
   return html`<section class="head">
       <h2>Queues</h2>${renderQueueSearch(prefix)}<a href="./">Back to the cluster</a>
     </section>
@@ -52,21 +56,21 @@ export function renderQueueResults({ prefix }: QueueQuery, results: QueueResults
 }
 
 /** Shows why a queue delivers no jobs at present. */
-export function renderRestriction({ paused, limitedBy }: QueueRow): TemplateResult | '' {
+export function renderRestriction({ paused, limitedBy }: QueueSummary): TemplateResult | '' {
   const text = paused ? 'paused' : limitedBy && LIMIT_LABELS[limitedBy];
   return text ? html` <span class="paused">${text}</span>` : '';
 }
 
-function renderCompleted({ queue, completed }: QueueRow): TemplateResult {
+function renderCompleted({ queue, completed }: QueueSummary): TemplateResult {
   if (completed === undefined) return html`<td data-label="Completed" class="muted">not kept</td>`;
   return html`<td data-label="Completed"><a href=${linkTo({ queue, state: 'completed' })}>${formatInteger(completed)}</a></td>`;
 }
 
-function renderWarnings({ suspects, unforwarded }: QueueRow): TemplateResult {
+function renderWarnings({ suspects, unforwarded }: QueueSummary): TemplateResult {
   return html`${suspects ? html` <span class="crashes">${formatCount(suspects, 'suspect')}</span>` : ''}${unforwarded ? html` <span class="unforwarded">${formatInteger(unforwarded)} unforwarded</span>` : ''}`;
 }
 
-function renderRow(row: QueueRow, hasCompleted: boolean): TemplateResult {
+function renderRow(row: QueueSummary, hasCompleted: boolean): TemplateResult {
   const { queue, ready, running, delayed, dead, bytes, age, held } = row;
   return html`<tr>
     <th scope="row"><a href=${linkTo({ queue })}>${unambiguous(queue)}</a>${renderRestriction(row)}${renderWarnings(row)}</th>
@@ -80,7 +84,10 @@ function renderRow(row: QueueRow, hasCompleted: boolean): TemplateResult {
   </tr>`;
 }
 
-export function describeQueues({ count, rows }: QueueListing): TemplateResult {
+export function describeQueues(model: DashboardModel): TemplateResult {
+  const { count, rows } = model.queues;
+  if (model.isOverdue(model.queuesAt))
+    return html`<b class="paused">Not updated since ${formatTime(model.toEpoch(model.queuesAt))}</b>`;
   const total = html`<a href=${linkTo({ queues: '' })}>${formatCount(count, 'queue')}</a>`;
   if (rows.length === count) return total;
   return html`${formatInteger(rows.length)} of ${total}, chosen by the age and size of their backlog`;

@@ -47,7 +47,8 @@ export class Rates {
   series(kind: RateKind, now: number): readonly number[] {
     const end = Math.floor(now / INTERVAL_MS);
     const totals = new Map(this.#intervals.map((interval) => [interval.at, total(interval[kind])]));
-    const from = Math.max(this.#intervals[0]?.at ?? end, end - MAX_INTERVALS);
+    // The first interval began before the first report, so its counts are too low.
+    const from = Math.max((this.#intervals[0]?.at ?? end) + 1, end - MAX_INTERVALS);
     return Array.from({ length: end - from }, (_, i) => {
       return ((totals.get(from + i) ?? 0) * 1000) / INTERVAL_MS;
     });

@@ -1,6 +1,6 @@
 import { html, nothing, type TemplateResult } from 'lit-html';
 import { repeat } from 'lit-html/directives/repeat.js';
-import { formatDuration, formatTime } from './format.ts';
+import { formatCount, formatDuration, formatTime } from './format.ts';
 import type { Leadership, NodeOutage, Timeline, TimelineItem } from './timeline.ts';
 
 /** The selectable widths of the visible time range, as a label and a duration in ms. */
@@ -99,19 +99,20 @@ export function renderSpanButtons(selected: number): readonly TemplateResult[] {
 /** The maximum length of the event list. Scrolling the timeline reveals older events. */
 const MAX_ITEMS = 60;
 
-export function renderEventList(items: readonly TimelineItem[], until: number, now: number) {
-  const visible = items.filter(({ at }) => at <= until).slice(0, MAX_ITEMS);
-  return repeat(
-    visible,
+/** @param until The time to which the timeline is scrolled back, or null at the present. */
+export function renderEventList(items: readonly TimelineItem[], until: number | null) {
+  const earlier = items.filter(({ at }) => until === null || at <= until);
+  const [now, omitted] = [Date.now(), earlier.length - MAX_ITEMS];
+  const rows = repeat(
+    earlier.slice(0, MAX_ITEMS),
     ({ id }) => id,
     ({ at, kind, text, term }) => html`<li class=${kind}>
       <time datetime=${new Date(at).toISOString()}
         title="${formatDuration(now - at)} ago">${formatTime(at, now)}</time>
-      <span>${text} ${term ? renderElectionButton(term) : nothing}</span>
+      <span>${text} ${term && html`<button type="button" data-do="election" data-term=${term}>show election</button>`}</span>
     </li>`,
   );
-}
-
-function renderElectionButton(term: number): TemplateResult {
-  return html`<button type="button" data-do="election" data-term=${term}>show election</button>`;
+  const back = html`<button type="button" data-do="span">Back to the present</button>`;
+  return html`${until && html`<li><b>Until ${formatTime(until)}</b>${back}</li>`}${rows}
+    ${omitted > 0 ? html`<li class="muted">And ${formatCount(omitted, 'earlier event')}</li>` : nothing}`;
 }

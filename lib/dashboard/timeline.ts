@@ -101,15 +101,11 @@ function findLeaderships(
  */
 function findElections(events: readonly NodeEvent[]) {
   const elections = new Map<number, Pick<Leadership, 'node' | 'term' | 'from'>>();
-  const isLoggedByLeader = ({ event, fields }: NodeEvent): boolean =>
-    event === 'role' && fields['role'] === 'leader';
-  for (const record of [
-    ...events.filter(isLoggedByLeader),
-    ...events.filter(({ event }) => event === 'leader'),
-  ]) {
-    const term = Number(record.fields['term']);
-    const node = isLoggedByLeader(record) ? record.node : Number(record.fields['leader']);
-    if (!elections.has(term)) elections.set(term, { node, term, from: record.at });
+  const byLeaders = events.filter((it) => it.event === 'role' && it.fields['role'] === 'leader');
+  const byFollowers = events.filter(({ event }) => event === 'leader');
+  for (const { node, at, event, fields } of [...byLeaders, ...byFollowers]) {
+    const [term, leader] = [Number(fields['term']), event === 'role' ? node : fields['leader']];
+    if (!elections.has(term)) elections.set(term, { node: Number(leader), term, from: at });
   }
   return [...elections.values()].sort((a, b) => a.term - b.term);
 }
@@ -140,40 +136,30 @@ function isLeadershipLoss(
   return event === 'leader.lost' && fields['former'] === leader && Number(fields['term']) >= term;
 }
 
+/** Returns null if no event has the cause, as after a restart of the nodes that logged it. */
 function explainEnd(
   { node, from, until }: Leadership,
   windowEnd: number,
   events: readonly NodeEvent[],
   model: DashboardModel,
-): string {
+): string | null {
   const windowStart = Math.max(from, (until ?? from) - CORRELATION_WINDOW_MS);
   const isNear = (at: number): boolean => at > windowStart && at <= windowEnd;
   const near = events.filter(({ at }) => isNear(at));
   const sentTimeoutNow = model.listMessages(node).some(([at, direction, , kind]) => {
     return kind === 'TimeoutNow' && direction === 'to' && isNear(at);
   });
-  if (near.some((record) => record.event === 'stopping' && record.node === node)) {
-    return 'it transferred leadership while shutting down';
-  }
-  if (
-    near.some(
-      (record) =>
-        record.fields['why'] === 'removed' && (record.fields['former'] ?? record.node) === node,
-    )
-  ) {
-    return 'it was removed from the voters';
-  }
+  const own = near.filter((record) => record.node === node);
+  const stepDown = String(own.find(({ event }) => event === 'leader.left')?.fields['why']);
+  const reasons = near
+    .filter(({ event, fields }) => event === 'leader.lost' && fields['former'] === node)
+    .map(({ fields }) => fields['why']);
+  if (own.some(({ event }) => event === 'stopping')) return 'it was shutting down';
+  if ([stepDown, ...reasons].includes('removed')) return 'it was removed from the voters';
   if (sentTimeoutNow) return 'it transferred leadership';
-  const stepDown = near.find((record) => record.event === 'leader.left' && record.node === node);
-  const stepDownReason = STEP_DOWN_REASONS[String(stepDown?.fields['why'])];
-  if (stepDownReason) return stepDownReason;
-  const lost = near.filter(({ event, fields }) => {
-    return event === 'leader.lost' && fields['former'] === node;
-  });
-  const reasons = lost.map(({ fields }) => fields['why']);
   // Followers may disagree, so pick the most informative reason.
   const cause = ['gone', 'silent', 'paused'].find((reason) => reasons.includes(reason));
-  return LEADER_LOST_REASONS[cause ?? ''] ?? 'its heartbeats did not arrive in time';
+  return STEP_DOWN_REASONS[stepDown] ?? LEADER_LOST_REASONS[cause ?? ''] ?? null;
 }
 
 /** Explanations for the `why` field of the leader's `leader.left` event. */
@@ -181,6 +167,8 @@ const STEP_DOWN_REASONS: Readonly<Record<string, string>> = {
   disk: 'its disk stalled',
   gone: 'it lost contact with the quorum',
   paused: 'its process was paused',
+  replication: 'its entries did not reach a quorum',
+  silent: 'the quorum was connected but did not respond',
 };
 /** Explanations for the `why` field of a follower's `leader.lost` event. */
 const LEADER_LOST_REASONS: Readonly<Record<string, string>> = {
@@ -195,7 +183,9 @@ function leadershipItems(leadership: Leadership): readonly TimelineItem[] {
   const text = `Node ${node} became leader in term ${term}${gap}`;
   const elected: TimelineItem = { id: `leads ${term}`, at: from, kind: 'leader', text, term };
   if (until === null) return [elected];
-  const endText = `Node ${node} lost leadership after ${formatDuration(until - from)}: ${endReason}`;
+  const endText = endReason
+    ? `Node ${node} lost leadership after ${formatDuration(until - from)}: ${endReason}`
+    : `Node ${node} had lost leadership by this time; the cause is not known`;
   return [elected, { id: `left ${term}`, at: until, kind: 'warning', text: endText }];
 }
 

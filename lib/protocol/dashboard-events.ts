@@ -119,19 +119,19 @@ export type TracedMessage = readonly [
 export type TracedMessageKind =
   'PreVote' | 'PreVoteReply' | 'RequestVote' | 'RequestVoteReply' | 'TimeoutNow' | 'Heartbeat';
 
-/** Selects the keys to display: all with a prefix, and optionally one key with its versions. */
-export type KeyQuery = { readonly prefix: string; readonly key: string | null };
-
 export type KeyListing =
   | {
       readonly prefix: string;
       readonly keys: readonly (readonly [key: string, rev: number, value: string])[];
       /** Whether more keys have the prefix than are listed. */
       readonly more: boolean;
-      /** The details of `KeyQuery.key`, or null if the query names no key. */
+      /** The details of the key that the query names, if it names one. */
       readonly chosen: KeyDetails | null;
       /** The retained versions of the chosen key, oldest first. */
       readonly versions: readonly KeyVersion[];
+      /** Whether newer versions may follow. The next query continues the search. */
+      readonly isSearching?: boolean;
+      readonly opened?: KeyVersion | undefined;
     }
   | { readonly problem: string };
 
@@ -150,22 +150,12 @@ export type KeyDetails =
 export type KeyVersion = readonly [rev: number, value: string | null];
 
 /** The number of work queues, and a limited selection of them. */
-export type QueueListing = { readonly count: number; readonly rows: readonly QueueRow[] };
-
-/** The fields of `queue.info` that the table of queues shows. */
-export type QueueRow = Pick<
-  QueueSummary,
-  'queue' | 'paused' | 'ready' | 'running' | 'delayed' | 'dead' | 'bytes' | 'age'
-> & {
-  readonly [Name in 'suspects' | 'completed' | 'held' | 'unforwarded' | 'limitedBy']?:
-    | QueueSummary[Name]
-    | undefined;
-};
+export type QueueListing = { readonly count: number; readonly rows: readonly QueueSummary[] };
 
 /** A page of the queues that a search has found. */
 export type QueueResults = {
-  readonly rows: readonly QueueRow[];
-  readonly next: string | null;
+  readonly rows?: readonly QueueSummary[];
+  readonly next?: string | null;
   readonly problem?: string;
 };
 

@@ -1,5 +1,5 @@
 /** Runs two gateways behind nginx, with the configuration and the EventSource of the manual. */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
@@ -11,27 +11,15 @@ import { BODY_BYTES_MAX } from '../../../lib/gateway/limits.ts';
 import { freePorts } from '../../../lib/util/free-ports.ts';
 import { raftmq, startProcess } from '../../integration/cli/process.ts';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
+import { adaptBlock, isInstalled, NGINX, runNginx } from '../../support/nginx.ts';
 import { testIf } from '../../support/prerequisite.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { eventually } from '../../support/wait.ts';
-import { readBlocks } from '../package/manual-checks.ts';
 
-const isInstalled = (program: string) => !spawnSync(program, ['-v']).error;
-const NGINX = ['nginx', '/usr/sbin/nginx'].find(isInstalled) ?? '';
 const test = testIf(NGINX !== '' && isInstalled('openssl'), 'nginx and openssl');
 const CERTIFICATE_REQUEST =
   'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=gateway ' +
   '-addext subjectAltName=IP:127.0.0.1 -out gateway.crt -keyout gateway.key';
-
-/** Returns the block of the manual that contains all keys of `replacements`, with those replaced. */
-function adaptBlock(replacements: Record<string, string>): string {
-  const pairs = Object.entries(replacements);
-  const block = readBlocks('docs/http-gateway.md').find(({ code }) =>
-    pairs.every(([printed]) => code.includes(printed)),
-  );
-  if (!block) throw new Error(`no block of the manual has ${Object.keys(replacements).join(', ')}`);
-  return pairs.reduce((code, [printed, own]) => code.replaceAll(printed, own), block.code);
-}
 
 /** Only the addresses and the directory of the certificate differ from the manual. */
 function startNginx(
@@ -41,21 +29,13 @@ function startNginx(
   connections: number,
 ) {
   execFileSync('openssl', CERTIFICATE_REQUEST.split(' '), { cwd: directory, stdio: 'ignore' });
-  const site = adaptBlock({
+  const site = adaptBlock('docs/http-gateway.md', {
     '127.0.0.1:7500': `127.0.0.1:${first}`,
     '127.0.0.1:7501': `127.0.0.1:${second}`,
     'listen 443': `listen 127.0.0.1:${port}`,
     '/etc/nginx': directory,
   });
-  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
-    (it) => `${it}_temp_path ${it};`,
-  );
-  writeFileSync(
-    join(directory, 'nginx.conf'),
-    `daemon off; master_process off; pid nginx.pid; error_log stderr; events { worker_connections ${connections}; }
-    http { access_log off; gzip on; ${paths.join(' ')}\n${site} }`,
-  );
-  startProcess(t, NGINX, ['-p', directory, '-c', 'nginx.conf']);
+  runNginx(t, directory, site, connections);
 }
 
 async function setUp(t: ExecutionContext, connections = 512) {
@@ -91,7 +71,7 @@ async function setUp(t: ExecutionContext, connections = 512) {
     return `${response.statusCode} ${await once(response, 'data')}`;
   };
   const startReader = (route: string) => {
-    const code = adaptBlock({
+    const code = adaptBlock('docs/http-gateway.md', {
       'https://mq.example.com/v1/watch?prefix=config/': `${url}/v1/${route}`,
     });
     const program = `${code}source.onopen = () => console.error('opened');

@@ -43,3 +43,20 @@ test('the dashboard distinguishes a pre-candidate, whose term does not rise, fro
     t.is<string, string>(model.role(node), role);
   }
 });
+
+test('the dashboard waits for the peers of the leader, but not forever, before it judges them', (t) => {
+  const members = { index: 1, voters: [1, 2, 3], outgoing: [], learners: [] };
+  const isCompleteAfter = (links: number[], ...arrivals: [node: number, at: number][]) => {
+    const model = new DashboardModel();
+    for (const [node, at] of arrivals) {
+      const report = { members, links, term: 1, role: node === 1 ? 'leader' : 'follower' };
+      model.handleMessage({ node, report: report as unknown as NodeReport }, at);
+    }
+    return model.isComplete;
+  };
+  t.false(isCompleteAfter([2, 3], [1, 0], [2, 0]));
+  t.true(isCompleteAfter([2, 3], [1, 0], [2, 0], [3, 0]));
+  t.true(isCompleteAfter([2], [1, 0], [2, 0]));
+  t.false(isCompleteAfter([], [2, 0]));
+  t.true(isCompleteAfter([], [2, 0], [2, 4000]));
+});

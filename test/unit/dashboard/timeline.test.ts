@@ -80,6 +80,21 @@ test('a leadership does not end at the last heartbeat that a node saw before it 
   t.like(buildTimeline(dashboard).leaderships[0], { from: 1000, until: 8000 });
 });
 
+test('the timeline gives no cause or duration of a leadership whose end no node has logged', (t) => {
+  const dashboard = new DashboardModel();
+  const happenings: LogEvent[] = [
+    [1, 1000, 'info', 'leader', { leader: 1, term: 3 }],
+    [2, 9000, 'info', 'leader', { leader: 3, term: 4 }],
+  ];
+  dashboard.handleMessage({ node: 2, news: { happenings, letters: [] } }, 0);
+  const { leaderships, items } = buildTimeline(dashboard);
+  t.is(leaderships[0]?.endReason, null);
+  t.like(
+    items.find(({ kind }) => kind === 'warning'),
+    { text: 'Node 1 had lost leadership by this time; the cause is not known' },
+  );
+});
+
 test('the election diagram corrects clock offsets and includes undelivered messages', (t) => {
   const dashboard = model();
   const { leaderships } = buildTimeline(dashboard);

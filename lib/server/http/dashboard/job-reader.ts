@@ -35,7 +35,7 @@ export async function findQueues(
     return { rows: rows.slice(0, MAX_NAMES), next: rows[MAX_NAMES]?.queue ?? null };
   } catch (error) {
     if (!(error instanceof RaftmqError)) throw error;
-    return { rows: [], next: null, problem: error.message };
+    return { problem: error.message };
   }
 }
 
@@ -54,9 +54,7 @@ export async function readJobs(
       const { groups, next } = (await read('queue.groups', args)) as GroupPage;
       return { info, jobs: [], groups, next };
     }
-    // The version that counts repeating jobs can also list the newest dead letters first.
-    const reverse =
-      state === 'completed' || (state === 'dead' && info.repeating !== undefined) || undefined;
+    const reverse = state === 'completed' || state === 'dead' || undefined;
     const byState = state === 'repeating' ? { repeating: true } : { state, reverse };
     const page =
       wanted === null
@@ -88,7 +86,7 @@ async function readGroup(read: Read, queue: QueueSummary, group: string): Promis
   return { ...counts, waits: explainGroup(counts, queue, first) };
 }
 
-/** A cluster that has not been upgraded has no keys, or no counts of groups. */
+/** A cluster that has not been upgraded has no counts of groups. */
 function ignoreOlderCluster(error: unknown): null {
   if (error instanceof RaftmqError && error.reply.requiresVersion !== undefined) return null;
   throw error;
@@ -107,6 +105,6 @@ async function findJobs(read: Read, text: string): Promise<readonly WireRecord[]
   const isId =
     /^[1-9]\d*$/.test(text) && Number(text) <= QUEUE_OPERATIONS['queue.get'].args.job.max;
   const byId = isId ? await get({ job: Number(text) }) : null;
-  const byKey = await get({ key: text }).catch(ignoreOlderCluster);
+  const byKey = await get({ key: text });
   return [byId, byKey?.id === byId?.id ? null : byKey].filter((job) => job !== null);
 }

@@ -1,12 +1,7 @@
 import { LRUCache } from 'lru-cache';
-import type { Client } from '../../../client/client.ts';
+import type { Change, Client } from '../../../client/client.ts';
 import { RaftmqError } from '../../../client/common/error.ts';
-import type {
-  KeyDetails,
-  KeyListing,
-  KeyQuery,
-  KeyVersion,
-} from '../../../protocol/dashboard-events.ts';
+import type { KeyDetails, KeyListing, KeyVersion } from '../../../protocol/dashboard-events.ts';
 import { formatPreview } from './preview.ts';
 
 const MAX_KEYS = 50;
@@ -31,16 +26,18 @@ const LOCAL_READ = { read: 'stale', timeoutMs: 2000 } as const;
 export class KeyReader {
   readonly #client: Client;
   /** The versions of recently selected keys, each complete up to the revision `upTo`. */
-  readonly #versionCache = new LRUCache<
-    string,
-    { readonly versions: readonly KeyVersion[]; readonly upTo: number }
-  >({ max: MAX_CACHED_KEYS });
+  readonly #versionCache = new LRUCache<string, { versions: KeyVersion[]; upTo: number }>({
+    max: MAX_CACHED_KEYS,
+  });
 
   constructor(client: Client) {
     this.#client = client;
   }
 
-  async query({ prefix, key }: KeyQuery): Promise<KeyListing> {
+  /** Lists the keys with a `prefix`, the versions of one `key`, and its whole value at a `rev`. */
+  async query(params: URLSearchParams): Promise<KeyListing> {
+    const [prefix, key] = [params.get('prefix') ?? '', params.get('key')];
+    const rev = Number(params.get('rev'));
     try {
       const { entries, more } = await this.#client.prefix(prefix, {
         ...LOCAL_READ,
@@ -50,8 +47,10 @@ export class KeyReader {
         ({ key, value, rev }) => [key, rev, formatPreview(value, MAX_PREVIEW_LENGTH)] as const,
       );
       if (key === null) return { prefix, keys, more, chosen: null, versions: [] };
-      const [chosen, versions] = await Promise.all([this.#readKey(key), this.#readVersions(key)]);
-      return { prefix, keys, more, chosen, versions };
+      // The versions are read last, so that they include all before the current one.
+      const chosen = await this.#readKey(key);
+      const opened = rev ? await this.#readVersion(key, rev) : undefined;
+      return { prefix, keys, more, chosen, opened, ...(await this.#readVersions(key)) };
     } catch (error) {
       if (!(error instanceof RaftmqError)) throw error;
       if (error.code === 'UNKNOWN_OP')
@@ -68,30 +67,39 @@ export class KeyReader {
     return { key, found: true, value, rev, created, version };
   }
 
-  /** Returns the versions of a key, as far back as the change log retains them. */
-  async #readVersions(key: string): Promise<readonly KeyVersion[]> {
+  async #readVersion(key: string, rev: number): Promise<KeyVersion | undefined> {
+    const { changes } = await this.#readChanges(key, rev - 1);
+    const change = changes.findLast((it) => it.key === key && it.rev === rev);
+    return change && toVersion(change, MAX_VALUE_LENGTH);
+  }
+
+  /** Searches the change log for the versions of a key, from where the last search has ended. */
+  async #readVersions(key: string): Promise<{ versions: KeyVersion[]; isSearching: boolean }> {
     let { versions, upTo } = this.#versionCache.get(key) ?? { versions: [], upTo: 0 };
-    for (let page = 0, more = true; more && page < MAX_CHANGE_PAGES; page += 1) {
-      const next = await this.#readChanges(key, upTo);
-      for (const change of next.changes.filter((it) => it.key === key)) {
-        const preview = 'value' in change ? formatPreview(change.value, MAX_PREVIEW_LENGTH) : null;
-        versions = [...versions.slice(1 - MAX_VERSIONS), [change.rev, preview]];
-      }
-      more = next.more;
-      upTo = more ? (next.changes.at(-1)?.rev ?? upTo) : next.at;
+    let isSearching = true;
+    for (let page = 0; isSearching && page < MAX_CHANGE_PAGES; page += 1) {
+      const { changes, more, at, hasGap } = await this.#readChanges(key, upTo);
+      const found = changes.filter((it) => it.key === key).slice(-MAX_VERSIONS);
+      const added = found.map((change) => toVersion(change, MAX_PREVIEW_LENGTH));
+      versions = [...(hasGap ? [] : versions), ...added].slice(-MAX_VERSIONS);
+      [isSearching, upTo] = [more, more ? (changes.at(-1)?.rev ?? upTo) : at];
     }
     this.#versionCache.set(key, { versions, upTo });
-    return versions;
+    return { versions, isSearching };
   }
 
   async #readChanges(key: string, since: number) {
     const options = { ...LOCAL_READ, prefix: key, limit: PAGE_CHANGES };
     try {
-      return await this.#client.changes(since, options);
+      return { ...(await this.#client.changes(since, options)), hasGap: false };
     } catch (error) {
       const oldest = error instanceof RaftmqError ? error.reply.oldest : undefined;
       if (oldest === undefined) throw error;
-      return await this.#client.changes(oldest, options);
+      return { ...(await this.#client.changes(oldest, options)), hasGap: true };
     }
   }
+}
+
+function toVersion(change: Change, maxLength: number): KeyVersion {
+  return [change.rev, 'value' in change ? formatPreview(change.value, maxLength) : null];
 }

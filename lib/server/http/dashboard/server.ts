@@ -3,12 +3,10 @@ import type { Config } from '../../../../config/schema.ts';
 import { NO_SECRET } from '../../../auth/secret.ts';
 import { type Client, type ClientOptions, connect } from '../../../client/client.ts';
 import { ClientAuth } from '../../../client/platform/auth.ts';
-import type { QueueSummary } from '../../../protocol/client/queue-fields.ts';
 import type {
   CommandTarget,
   DashboardMessage,
   NodeReport,
-  QueueRow,
   TimelineUpdate,
 } from '../../../protocol/dashboard-events.ts';
 import { parseJobQuery, parseQueueQuery } from '../../../protocol/dashboard-query.ts';
@@ -187,8 +185,7 @@ export class DashboardServer {
     const [jobQuery, queueQuery] = [parseJobQuery(params), parseQueueQuery(params)];
     if (jobQuery) return sendJson(response, 200, await readJobs(client, jobQuery));
     if (queueQuery) return sendJson(response, 200, await findQueues(client, queueQuery));
-    const query = { prefix: params.get('prefix') ?? '', key: params.get('key') };
-    sendJson(response, 200, await this.#active.reader.query(query));
+    sendJson(response, 200, await this.#active.reader.query(params));
   }
 
   #start(): void {
@@ -232,7 +229,7 @@ export class DashboardServer {
 
   /**
    * Reads the queues at most once per second, however many browsers are connected. It sends nothing while
-   * they cannot be read, so the browsers keep the last listing.
+   * they cannot be read, and the browsers then mark the last listing as old.
    */
   async #pollQueues(): Promise<void> {
     const { readQueues, clock } = this.#context;
@@ -245,7 +242,7 @@ export class DashboardServer {
     if (overview === null || (overview.count === 0 && poll.wasEmpty)) return;
     const { count, busiest } = overview;
     poll.wasEmpty = count === 0;
-    const text = formatEvent({ queues: { count, rows: busiest.map(toQueueRow) } });
+    const text = formatEvent({ queues: { count, rows: busiest } });
     // Queue names are user data, so they need the same access as keys.
     for (const [response, level] of this.#browsers) {
       if (level === 'keys') writeOrDisconnect(response, text);
@@ -285,11 +282,4 @@ function writeOrDisconnect(response: ServerResponse, text: string): void {
 
 function formatEvent(message: DashboardMessage): string {
   return `data: ${toJson(message)}\n\n`;
-}
-
-function toQueueRow(summary: QueueSummary): QueueRow {
-  const { queue, ready, running, delayed, dead, bytes, age, paused, limitedBy } = summary;
-  const { suspects, completed, held, unforwarded } = summary;
-  const counts = { ready, running, delayed, dead, suspects, completed, held, unforwarded };
-  return { queue, ...counts, bytes, age, paused, limitedBy };
 }

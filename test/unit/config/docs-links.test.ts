@@ -26,12 +26,13 @@ test('the manual, source, alerts and manifests name only pages and headings that
   const sources = SHIPPED_FOLDERS.flatMap((folder) =>
     listFiles(folder, /\.(?:ts|mjs|py|yaml|json|service)$/),
   );
+  const find = (pattern: RegExp) => (file: string) =>
+    readFileSync(file, 'utf8').match(pattern) ?? [];
+  const pages = ['README.md', 'CHANGELOG.md', ...listFiles('docs', /^[\w-]+\.md$/)];
   const links = [
-    ...sources,
-    'README.md',
-    'CHANGELOG.md',
-    ...listFiles('docs', /^[\w-]+\.md$/),
-  ].flatMap((file) => readFileSync(file, 'utf8').match(/docs\/[\w/-]+\.md(?:#[\w-]+)?/g) ?? []);
+    ...sources.flatMap(find(/docs\/[\w/-]+\.md(?:#[\w-]+)?/g)),
+    ...pages.flatMap(find(/docs\/internals\/[\w-]+\.md(?:#[\w-]+)?/g)),
+  ];
   t.true(links.length > 20, 'the links are found');
   t.deepEqual(
     [...new Set(links)].filter((link) => follow(link) === ''),

@@ -33,11 +33,9 @@ try {
   await queue.configure({ rateLimit: { count: 100, periodMs: 60_000 } });
   const link = await requestLink(cluster.address(leader).client);
   await page.goto(link.replace('#', '?queue=webhooks&state=completed#'));
-  for (
-    let order = 7100, endMs = performance.now() + LOAD_MS;
-    performance.now() < endMs;
-    order += 1
-  ) {
+  const isLimited = () => page.getByText('at its rate limit').isVisible();
+  const endMs = performance.now() + LOAD_MS;
+  for (let order = 7100; performance.now() < endMs || !(await isLimited()); order += 1) {
     const delayMs = order % 10 === 0 ? 60_000 : 0;
     await queue.publish({ order, url: 'https://example.com/hook' }, { delayMs });
   }

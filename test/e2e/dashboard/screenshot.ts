@@ -30,7 +30,7 @@ try {
   await page.goto(await requestLink(cluster.address(dashboardNode).client));
   const load = new AbortController();
   const client = cluster.client();
-  const work = generateLoad(client, load.signal);
+  const work = generateLoad(client, cluster.client(), load.signal);
   await pause(BEFORE_MS);
   // Leadership may have moved to the node that serves the dashboard, which must not be killed.
   const now = await cluster.leader();
@@ -49,15 +49,15 @@ try {
   await cluster.close();
 }
 
-/** Writes orders at a varying rate, and reads each one three times. */
-async function generateLoad(client: Client, signal: AbortSignal): Promise<void> {
+/** Writes orders at a varying rate, and reads each one three times with another client. */
+async function generateLoad(client: Client, reader: Client, signal: AbortSignal): Promise<void> {
   for (let wave = 0; !signal.aborted; wave += 1) {
     const count = 8 + Math.round(5 * Math.sin(wave / 60));
     for (let i = 0; i < count; i += 1) {
       const number = wave * 13 + i;
       const key = `orders/${7000 + (number % 400)}`;
       const value = { item: ITEMS[number % ITEMS.length], count: 1 + (number % 5) };
-      for (const request of [client.put(key, value), ...[1, 2, 3].map(() => client.get(key))]) {
+      for (const request of [client.put(key, value), ...[1, 2, 3].map(() => reader.get(key))]) {
         request.catch((reason: unknown) => {
           if (!(reason instanceof RaftmqError)) throw reason;
         });

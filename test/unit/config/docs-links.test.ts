@@ -46,5 +46,5 @@ test('the index of the manual, or that of the internals, links to every page', (
   const unlisted = listFiles('docs', /\.md$/).filter(
     (page) => !isListed(page, 'docs') && !isListed(page, 'docs/internals'),
   );
-  t.deepEqual(unlisted, ['docs/README.md', 'docs/internals/README.md']);
+  t.deepEqual(unlisted, ['docs/README.md']);
 });

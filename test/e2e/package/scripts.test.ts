@@ -15,7 +15,7 @@ const listNames = (script: string): readonly string[] =>
 test('a missing or unknown name of a check lists the names, and exits with 2', (t) => {
   for (const args of [[], ['toString'], ['--seeds', '1']]) {
     const { status, stderr } = run('check', ...args);
-    t.regex(stderr, /^The names are all, calls, /m);
+    t.regex(stderr, /^The names are all, alone, calls, /m);
     t.is(status, 2);
   }
 });

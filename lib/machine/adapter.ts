@@ -1,5 +1,4 @@
 import type { ErrorReply, Reply, Request } from '../protocol/client/request.ts';
-import { readString } from '../protocol/msgpack/scan.ts';
 import type { Entry } from '../raft/log/entry.ts';
 import { CLOCK_STEP_MS } from '../raft/log-clock.ts';
 import type { Index, NodeId } from '../raft/types.ts';
@@ -19,7 +18,7 @@ import { MachineDeployment } from './deployment.ts';
 import type { MachineDigests } from './digests.ts';
 import { Executor, runHandler } from './executor.ts';
 import { encodeInitialState, type InitialArguments } from './initial-state.ts';
-import { decodeInput, toReply } from './messages.ts';
+import { decodeInput, readText, toReply } from './messages.ts';
 import { type Bookkeeping, createBookkeeping } from './replicated.ts';
 import { TRUST } from './reports.ts';
 import { decodeSnapshot, encodeSnapshot } from './snapshot.ts';
@@ -89,13 +88,12 @@ export class MachineAdapter implements StateMachine {
     this.checks = new StateChecks(steps, options);
     this.digests = this.checks.digests;
     const createInitialState = (): unknown => decodeExact(state, memories);
-    const getExecutor = (): Executor => this.#executor;
     this.trial = new UpgradeTrial({
       machine,
       steps,
       logger,
       pause,
-      getExecutor,
+      getExecutor: () => this.#executor,
       createInitialState,
       hasPeers: () => this.deployment.peers.list().size > 0,
     });
@@ -103,7 +101,10 @@ export class MachineAdapter implements StateMachine {
       trial: this.trial,
       reportState: () => this.checks.report(this.applied),
       needsSnapshot: () => this.needsSnapshot(),
-      describeUnchecked: () => this.#describeUnchecked(),
+      describeUnchecked: () =>
+        this.#awaitsComparison
+          ? 'the node has not compared its state with those of the other nodes yet'
+          : this.checks.describeUnchecked(this.applied),
       isAhead: () => this.enabledMachineVersion < this.machineVersion,
     });
     this.initialArguments = encodeInitialState(machine.initial());
@@ -173,7 +174,10 @@ export class MachineAdapter implements StateMachine {
     const results: Applied[] = [];
     try {
       for (const entry of entries) {
-        results.push({ index: entry.index, reply: this.#applyEntry(entry), changes: NO_CHANGES });
+        const reply = this.#executor.apply(entry);
+        if (entry.kind === 'clock') this.#clockEntries += 1;
+        this.checks.afterEntry(this.#executor);
+        results.push({ index: entry.index, reply, changes: NO_CHANGES });
         if (this.applyPausedUntil !== null || budget?.isTimeUp()) break;
       }
     } finally {
@@ -186,8 +190,7 @@ export class MachineAdapter implements StateMachine {
 
   read({ args }: Request): Reply | ErrorReply {
     const { queries = {} } = this.#machine;
-    const nameArg = args.get('name');
-    const name = (nameArg && readString(nameArg)) ?? '';
+    const name = readText(args.get('name'));
     const validation = this.#createValidationContext();
     const rejection = checkQueryVersion(validation, name);
     if (rejection) return rejection;
@@ -244,11 +247,6 @@ export class MachineAdapter implements StateMachine {
     return this.deployment.peers.list().size > 0;
   }
 
-  #describeUnchecked(): string | null {
-    if (!this.#awaitsComparison) return this.checks.describeUnchecked(this.applied);
-    return 'the node has not compared its state with those of the other nodes yet';
-  }
-
   /** Digests the current state, unless that has been done. A mismatch goes to `onFailure`. */
   digestCurrentState(): void {
     if (!this.#isInstalling) this.checks.digest(this.#executor);
@@ -279,13 +277,6 @@ export class MachineAdapter implements StateMachine {
     const { logger, soleDirectory } = this.#options;
     const options = { machine: this.#machine, logger, soleDirectory, observer: { beforeHandler } };
     return new Executor(options, bookkeeping, state);
-  }
-
-  #applyEntry(entry: Entry): Reply | ErrorReply | null {
-    const reply = this.#executor.apply(entry);
-    if (entry.kind === 'clock') this.#clockEntries += 1;
-    this.checks.afterEntry(this.#executor);
-    return reply;
   }
 
   *#encode(): Generator<undefined, readonly Buffer[]> {

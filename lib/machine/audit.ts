@@ -6,7 +6,6 @@ import {
   type Reply,
   type Request,
 } from '../protocol/client/request.ts';
-import { readString } from '../protocol/msgpack/scan.ts';
 import { type Entry, payloadOf } from '../raft/log/entry.ts';
 import type { Index } from '../raft/types.ts';
 import type { Applied, ApplyBudget } from '../storage/state-machine.ts';
@@ -16,7 +15,7 @@ import { type AdapterOptions, MachineAdapter } from './adapter.ts';
 import { digestNow } from './codec/digest.ts';
 import type { AnyMachine } from './definition.ts';
 import { Executor, type HandlerObserver } from './executor.ts';
-import { decodeRaw, type Outcome } from './messages.ts';
+import { decodeRaw, type Outcome, readText } from './messages.ts';
 import { createBookkeeping } from './replicated.ts';
 
 /** A longer log is neither kept nor checked. */
@@ -220,10 +219,8 @@ export class AuditedAdapter extends MachineAdapter {
   }
 
   override read(request: Request): Reply | ErrorReply {
-    const name = request.args.get('name');
-    const reply = this.#audit.watchQuery((name && readString(name)) ?? '', this.state, () =>
-      super.read(request),
-    );
+    const name = readText(request.args.get('name'));
+    const reply = this.#audit.watchQuery(name, this.state, () => super.read(request));
     if (!reply.ok && reply.code === 'FAILED') this.#audit.failedQuery ??= reply.message;
     return reply;
   }

@@ -5,7 +5,7 @@
  * The file holds one record: `f64 index`, `u8 length` and the name of the handler. The index is 0
  * between batches. The file is not synced, because only a crash of the process matters.
  */
-import { closeSync, openSync, readFileSync, writeSync } from 'node:fs';
+import { closeSync, constants, openSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Index } from '../raft/types.ts';
 
@@ -26,8 +26,7 @@ export class CrashMarker {
   constructor(directory: string) {
     const path = join(directory, CRASH_MARKER_FILE);
     try {
-      closeSync(openSync(path, 'a', 0o600));
-      this.#file = openSync(path, 'r+');
+      this.#file = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600);
       this.interrupted = decode(readFileSync(this.#file));
       this.#index = this.interrupted ? -1 : 0;
     } catch {

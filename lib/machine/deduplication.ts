@@ -66,7 +66,13 @@ export class Deduplication {
     const session = this.#renew(id);
     if (!session) return sessionExpired(id);
     raiseFloor(session, Math.max(acked, seq - SESSION_WINDOW));
-    if (seq <= session.floor) return outcomeDiscarded(id, seq);
+    if (seq <= session.floor) {
+      return errorReply(
+        'TIMEOUT',
+        `the reply to seq ${seq} of session ${id} ${REPLY_EVICTED}, so the command was not ` +
+          'repeated; an earlier attempt may have taken effect',
+      );
+    }
     const outcome = session.outcomes.get(seq) ?? run();
     session.outcomes.set(seq, outcome);
     return outcome;
@@ -140,12 +146,4 @@ function raiseFloor(session: MachineSession, floor: number): void {
 
 function sessionExpired(id: number): ErrorReply {
   return errorReply('SESSION_EXPIRED', `session ${id} has expired or was closed; open a new one`);
-}
-
-function outcomeDiscarded(id: number, seq: number): ErrorReply {
-  return errorReply(
-    'TIMEOUT',
-    `the reply to seq ${seq} of session ${id} ${REPLY_EVICTED}, so the command was not ` +
-      'repeated; an earlier attempt may have taken effect',
-  );
 }

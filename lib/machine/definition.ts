@@ -1,5 +1,5 @@
+import { throwConfigError } from '../util/config-errors.ts';
 import { describeValue } from '../util/describe-value.ts';
-import { ConfigError } from '../util/errors.ts';
 
 /** The deterministic environment of a command. It is the same on every node. */
 export type Context = {
@@ -118,19 +118,12 @@ export function sinceOf({ since }: AnyMachine, command: string): number {
   return (since && Object.hasOwn(since, command) && since[command]) || 1;
 }
 
-/** Returns the version that introduced a query. */
-export function querySinceOf(machine: AnyMachine, query: string): number {
-  return Object.hasOwn(machine.commands, query) ? 1 : sinceOf(machine, query);
-}
-
 const FIELDS = 'name version initial commands queries check since onTimer upgrade'.split(' ');
 
 /** @throws {ConfigError} listing every mistake in the definition. */
 export function checkDefinition(definition: object): AnyMachine {
   if (typeof definition !== 'object' || definition === null) {
-    throw new ConfigError([
-      `expected a machine from defineMachine, but got ${describeValue(definition)}`,
-    ]);
+    throwConfigError(`expected a machine from defineMachine, but got ${describeValue(definition)}`);
   }
   const machine = definition as AnyMachine;
   const { name, version = 1, commands, queries, since = {}, check = {} } = machine;
@@ -164,8 +157,7 @@ export function checkDefinition(definition: object): AnyMachine {
         `since.${key} must be an integer from 1 to the version (${version}), but it is ${describeValue(value)}`,
     ),
   ].filter((problem) => problem !== false);
-  if (problems.length > 0)
-    throw new ConfigError(problems.map((text) => `machine ${name}: ${text}`));
+  if (problems.length > 0) throwConfigError(...problems.map((text) => `machine ${name}: ${text}`));
   return machine;
 }
 

@@ -150,8 +150,13 @@ export class Executor {
     const { once, term } = fields;
     const name = String(fields['name']);
     const handler = Object.hasOwn(commands, name) ? commands[name] : undefined;
-    if (!handler)
-      throw missingCommand(this.machine, name, this.bookkeeping.index, this.#resetAdvice);
+    if (!handler) {
+      throw new IdentityError(
+        `log entry ${this.bookkeeping.index} calls the command ${name}, which the machine ${this.machine.name} on this node lacks; ` +
+          'start the node with code that has it. To add a command node by node, raise `version` and ' +
+          `list the command in \`since\`${this.#resetAdvice}`,
+      );
+    }
     const run = (): StoredOutcome =>
       this.#run(`command ${name}`, false, (context) => {
         if (term && term !== this.bookkeeping.term)
@@ -287,19 +292,6 @@ export function runHandler(handler: () => unknown, isQuery = false): SummedOutco
     if (error instanceof Rejection) return encodeRejection(error);
     throw error;
   }
-}
-
-function missingCommand(
-  { name: machine }: AnyMachine,
-  name: string,
-  index: number,
-  advice: string,
-): IdentityError {
-  return new IdentityError(
-    `log entry ${index} calls the command ${name}, which the machine ${machine} on this node lacks; ` +
-      'start the node with code that has it. To add a command node by node, raise `version` and ' +
-      `list the command in \`since\`${advice}`,
-  );
 }
 
 const TIMER_MS_MAX = 2 ** 45;

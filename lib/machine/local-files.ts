@@ -15,7 +15,7 @@ export type LocalFiles = {
   readonly isNew: boolean;
   readonly replayCheck: ReplayCheck;
   readonly crashMarker: CrashMarker;
-  readonly differingPeers: DifferingPeers;
+  readonly differingPeers: ReturnType<typeof openDifferingPeers>;
 };
 
 /** Opens the files, and reports a handler that did not return. The node also runs without them. */
@@ -31,7 +31,7 @@ export async function openLocalFiles(
   const replayCheck = await ReplayCheck.open({ directory, logLast, onError });
   const crashMarker = new CrashMarker(directory);
   if (crashMarker.interrupted) logger.warn('handler.interrupted', crashMarker.interrupted);
-  const differingPeers = new DifferingPeers(directory, onError);
+  const differingPeers = openDifferingPeers(directory, onError);
   return { directory, isNew, replayCheck, crashMarker, differingPeers };
 }
 
@@ -55,36 +55,24 @@ export const DIFFERING_PEERS_FILE = 'differing';
  * Remembers across a restart which peers have another state than this node. A difference that is
  * older than the restart says nothing about the new code. The file is not synced, and may be lost.
  */
-export class DifferingPeers {
-  readonly beforeStart: readonly NodeId[];
-  readonly #path: string;
-  readonly #onError: (error: unknown) => void;
-  readonly #current: Set<NodeId>;
-
-  constructor(directory: string, onError: (error: unknown) => void) {
-    this.#path = join(directory, DIFFERING_PEERS_FILE);
-    this.#onError = onError;
-    this.beforeStart = this.#read();
-    this.#current = new Set(this.beforeStart);
+function openDifferingPeers(directory: string, onError: (error: unknown) => void) {
+  const path = join(directory, DIFFERING_PEERS_FILE);
+  let beforeStart: readonly NodeId[] = [];
+  try {
+    beforeStart = readFileSync(path, 'latin1').match(/\d+/g)?.map(Number) ?? [];
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') onError(error);
   }
-
-  record(peer: NodeId, differs: boolean): void {
-    if (this.#current.has(peer) === differs) return;
-    if (differs) this.#current.add(peer);
-    else this.#current.delete(peer);
+  const current = new Set(beforeStart);
+  const record = (peer: NodeId, differs: boolean): void => {
+    if (current.has(peer) === differs) return;
+    if (differs) current.add(peer);
+    else current.delete(peer);
     try {
-      writeFileSync(this.#path, [...this.#current].join(' '), { mode: 0o600 });
+      writeFileSync(path, [...current].join(' '), { mode: 0o600 });
     } catch (error) {
-      this.#onError(error);
+      onError(error);
     }
-  }
-
-  #read(): readonly NodeId[] {
-    try {
-      return readFileSync(this.#path, 'latin1').match(/\d+/g)?.map(Number) ?? [];
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') this.#onError(error);
-      return [];
-    }
-  }
+  };
+  return { beforeStart, record };
 }

@@ -2,9 +2,10 @@
 import { unpack } from '../protocol/msgpack/decode.ts';
 import { pack, packNamed } from '../protocol/msgpack/encode.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
+import { readString } from '../protocol/msgpack/scan.ts';
 import { checksum, checksumRange } from '../util/checksum.ts';
 import { ValueDigest } from './codec/digest.ts';
-import { classify, decodeExact, decodeExactInput, encodeExact, isPlain } from './codec/values.ts';
+import { classify, decodeExact, encodeExact, isPlain } from './codec/values.ts';
 import { Rejection } from './rejection.ts';
 
 export type Fields = { readonly [field: string]: unknown };
@@ -25,11 +26,16 @@ export function decodeInput(args: ReadonlyMap<string, Raw>): unknown {
 
 /** Like `decodeInput`, for a request whose fields are already decoded. */
 export function toInput({ input, exactInput }: Fields): unknown {
-  if (exactInput !== undefined) return decodeExactInput(exactInput);
+  if (exactInput !== undefined) return decodeExact(exactInput, [], true);
   if (input === undefined) return undefined;
   // Clients in other languages can send what a snapshot would alter, such as the nanoseconds of a
   // timestamp. A restored node must have the same state as the others.
   return isPlain(input) ? input : decodeExact(encodeExact(input, 'input'));
+}
+
+/** Returns '' if the argument is missing or not a string. */
+export function readText(raw: Raw | undefined): string {
+  return (raw && readString(raw)) ?? '';
 }
 
 export function decodeRaw({ bytes }: Pick<Raw, 'bytes'>): unknown {
@@ -80,17 +86,13 @@ export function encodeRejection({
 }: Pick<Rejection, 'code' | 'details'>): SummedOutcome {
   const digest = new ValueDigest();
   const kind = details === undefined ? 'plain' : classify(details);
-  const isInline = kind !== 'exact';
-  const fields = isInline
-    ? { details }
-    : { exactDetails: encodeExact(details, 'details', { digest }) };
-  const bytes = pack({ code: String(code), ...fields });
-  if (kind === 'plainWithNaN') return { field: 'rejected', bytes, sum: null };
-  return {
-    field: 'rejected',
-    bytes,
-    sum: checksum(isInline ? bytes : Buffer.from(String(code)), digest.sum),
-  };
+  if (kind === 'exact') {
+    const exactDetails = encodeExact(details, 'details', { digest });
+    const bytes = pack({ code: String(code), exactDetails });
+    return { field: 'rejected', bytes, sum: checksum(Buffer.from(String(code)), digest.sum) };
+  }
+  const bytes = pack({ code: String(code), details });
+  return { field: 'rejected', bytes, sum: kind === 'plain' ? checksum(bytes, digest.sum) : null };
 }
 
 /** Returns the reply for an outcome other than `failed`. */

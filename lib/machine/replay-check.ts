@@ -154,10 +154,8 @@ export class ReplayCheck {
     const [buffer, offset] = [this.#unwritten, this.#unwrittenBytes];
     buffer.writeDoubleLE(key, offset);
     buffer.writeUInt32LE(sum, offset + 8);
-    buffer.writeUInt32LE(
-      checksumRange(buffer, offset, offset + CHECKED_BYTES),
-      offset + CHECKED_BYTES,
-    );
+    const crcAt = offset + CHECKED_BYTES;
+    buffer.writeUInt32LE(checksumRange(buffer, offset, crcAt), crcAt);
     this.#unwrittenBytes += RECORD_BYTES;
     this.#lastKey = key;
   }

@@ -48,14 +48,6 @@ export function createBookkeeping(name: string): Bookkeeping {
 }
 
 /**
- * Restarts the outcome checksum if an older release computed it. Those releases reset it on some
- * nodes and not on others, so continuing from it would make equal replicas differ permanently.
- */
-export function discardUnreliableSum(bookkeeping: Bookkeeping): void {
-  if (bookkeeping.sumEnd !== bookkeeping.index) restartSum(bookkeeping);
-}
-
-/**
  * Moves to the entry that is about to be applied. Nodes whose checksums restarted at different
  * snapshots restart them again after each power of two, which makes them comparable.
  */

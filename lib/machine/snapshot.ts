@@ -15,9 +15,9 @@
  */
 import { StorageError } from '../util/errors.ts';
 import { ExactDecoder } from './codec/decoder.ts';
-import { ExactEncoder } from './codec/encoder.ts';
+import { ExactEncoder, packTokens } from './codec/encoder.ts';
 import { type Layout, LayoutRecorder } from './codec/layout.ts';
-import { type Bookkeeping, discardUnreliableSum } from './replicated.ts';
+import { type Bookkeeping, restartSum } from './replicated.ts';
 
 const MAGIC = 0x524d514d;
 const [FIRST_FORMAT, FLOAT16_FORMAT] = [1, 2];
@@ -46,7 +46,7 @@ export function* encodeSnapshot({
 function* encodeSection(encoder: ExactEncoder): Generator<undefined, readonly Buffer[]> {
   const parts: Buffer[] = [];
   while (!encoder.isDone) {
-    const chunk = encoder.nextChunk();
+    const chunk = packTokens(encoder.nextTokens());
     parts.push(Buffer.concat([encodeU32(chunk.length), chunk]));
     if (!encoder.isDone) yield;
   }
@@ -74,7 +74,9 @@ export async function decodeSnapshot(
   }
   const { layout, ...bookkeeping } = (await readSection(reader, pause, null)) as FirstSection;
   if (bookkeeping.name !== name) throw foreignSnapshot(name, `the machine ${bookkeeping.name}`);
-  discardUnreliableSum(bookkeeping);
+  // Older releases reset the outcome checksum on some nodes and not on others, so continuing from
+  // theirs would make equal replicas differ permanently.
+  if (bookkeeping.sumEnd !== bookkeeping.index) restartSum(bookkeeping);
   const currentLayout = layout?.index === bookkeeping.index ? layout : null;
   return { bookkeeping, state: await readSection(reader, pause, currentLayout) };
 }

@@ -44,12 +44,8 @@ export class StateChecks {
   /** @throws {IdentityError} if the entry that was just applied had another effect before the start. */
   afterEntry(executor: Executor): void {
     const [{ files }, { index }] = [this, executor.bookkeeping];
-    if (
-      this.trust === TRUST.stored &&
-      executor.lastHandler &&
-      !files?.replayCheck.isReplaying(index - 1)
-    )
-      this.trust = TRUST.recomputed;
+    const mayRecompute = this.trust === TRUST.stored && executor.lastHandler;
+    if (mayRecompute && !files?.replayCheck.isReplaying(index - 1)) this.trust = TRUST.recomputed;
     const { entrySum } = executor;
     if (files && entrySum !== null && !files.replayCheck.checkResults(index, entrySum)) {
       const difference = `the result of ${executor.lastHandler ?? 'onTimer'} at entry ${index}`;

@@ -2,13 +2,14 @@ import { READ_MODES } from '../protocol/client/arguments.ts';
 import { parseCommand } from '../protocol/client/command.ts';
 import { type ErrorReply, errorReply, type Request } from '../protocol/client/request.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';
-import { isNil, readString, readUint } from '../protocol/msgpack/scan.ts';
+import { isNil, readUint } from '../protocol/msgpack/scan.ts';
 import { quote } from '../protocol/quote.ts';
+import { attempt } from '../util/attempt.ts';
 import { describeException } from '../util/describe-exception.ts';
-import { type AnyMachine, querySinceOf, sinceOf } from './definition.ts';
+import { type AnyMachine, sinceOf } from './definition.ts';
 import type { MachineDeployment } from './deployment.ts';
 import { decodeInitialState } from './initial-state.ts';
-import { decodeInput, encodeRejection } from './messages.ts';
+import { decodeInput, encodeRejection, readText } from './messages.ts';
 import { Rejection } from './rejection.ts';
 import type { Bookkeeping } from './replicated.ts';
 import { requireSynchronous } from './synchronous.ts';
@@ -32,29 +33,23 @@ export function validateRequest(context: ValidationContext, request: Request): E
   const machineName = readText(args.get('machine'));
   const { name } = context.machine;
   if (machineName !== name) {
-    const problem = `this cluster runs the machine ${name}, not ${quote(machineName ?? '')}`;
+    const problem = `this cluster runs the machine ${name}, not ${quote(machineName)}`;
     return errorReply('UNKNOWN_OP', `${problem}; check the name and the endpoints`);
   }
   try {
     return op === 'machine.enable' ? validateEnable(context, args) : validateCall(context, request);
   } catch (error) {
     const reply = errorReply('BAD_REQUEST', `invalid input: ${describeException(error).reason}`);
-    return error instanceof Rejection ? withRejection(reply, error) : reply;
-  }
-}
-
-/** Adds the code and details of a `Rejection`, which the client library then throws itself. */
-function withRejection(reply: ErrorReply, rejection: Rejection): ErrorReply {
-  try {
-    return { ...reply, rejected: new Raw(encodeRejection(rejection).bytes) } as ErrorReply;
-  } catch {
-    return reply; // The details cannot be encoded, but the message still has the code.
+    // The client library throws the `Rejection` itself. If its details cannot be encoded, the message
+    // still has the code.
+    const encoded = error instanceof Rejection && attempt(() => encodeRejection(error));
+    return encoded ? ({ ...reply, rejected: new Raw(encoded.bytes) } as ErrorReply) : reply;
   }
 }
 
 function validateCall(context: ValidationContext, { op, args }: Request): ErrorReply | null {
   const { machine, bookkeeping } = context;
-  const name = readText(args.get('name')) ?? '';
+  const name = readText(args.get('name'));
   const [kind, handlers = {}] =
     op === 'call' ? ['command', machine.commands] : ['query', machine.queries];
   if (!Object.hasOwn(handlers, name)) {
@@ -66,31 +61,32 @@ function validateCall(context: ValidationContext, { op, args }: Request): ErrorR
   }
   if (bookkeeping.version === 0) return NOT_INITIALIZED;
   const input = decodeInput(args);
-  if (op === 'query') return validateReadMode(args.get('read'));
+  if (op === 'query') {
+    const mode = args.get('read');
+    if (!mode || isNil(mode) || READ_MODES.includes(readText(mode))) return null;
+    return errorReply('BAD_REQUEST', `read must be one of ${READ_MODES.join(', ')}`);
+  }
   const since = sinceOf(machine, name);
   if (since > bookkeeping.version) return versionNotEnabled(context, name, since);
   const lacking = context.deployment.findMemberWithout(name, context.isMember);
-  if (lacking !== null) return commandNotDeployed(name, lacking);
+  if (lacking !== null) {
+    return errorReply(
+      'UNKNOWN_OP',
+      `the code on node ${lacking} lacks the command ${name}, and would stop if it were logged; ` +
+        'deploy the same code on every member, or remove that node',
+    );
+  }
   const check = machine.check && Object.hasOwn(machine.check, name) ? machine.check[name] : null;
   if (requireSynchronous(check?.call(machine.check, input)) === false) {
     return errorReply('BAD_REQUEST', `invalid input: check.${name} returned false`);
   }
-  return validateCallOptions(args.get('once'), args.get('term'));
-}
-
-function validateReadMode(mode: Raw | undefined): ErrorReply | null {
-  if (!mode || isNil(mode) || READ_MODES.includes(readString(mode) ?? '')) return null;
-  return errorReply('BAD_REQUEST', `read must be one of ${READ_MODES.join(', ')}`);
-}
-
-function validateCallOptions(once: Raw | undefined, term: Raw | undefined): ErrorReply | null {
-  const length = readText(once)?.length ?? 0;
+  const [once, term] = [args.get('once'), args.get('term')];
+  const { length } = readText(once);
   if (once && (length === 0 || length > ONCE_LENGTH_MAX)) {
     return errorReply('BAD_REQUEST', `once must be a string of 1 to ${ONCE_LENGTH_MAX} characters`);
   }
-  return term && !readUint(term)
-    ? errorReply('BAD_REQUEST', 'term must be a positive integer')
-    : null;
+  if (term && !readUint(term)) return errorReply('BAD_REQUEST', 'term must be a positive integer');
+  return null;
 }
 
 /**
@@ -98,7 +94,7 @@ function validateCallOptions(once: Raw | undefined, term: Raw | undefined): Erro
  * that is catching up applies the upgrade after it has admitted the query.
  */
 export function checkQueryVersion(context: ValidationContext, name: string): ErrorReply | null {
-  const since = querySinceOf(context.machine, name);
+  const since = Object.hasOwn(context.machine.commands, name) ? 1 : sinceOf(context.machine, name);
   return since > context.bookkeeping.version ? versionNotEnabled(context, name, since) : null;
 }
 
@@ -128,14 +124,6 @@ function versionNotEnabled(context: ValidationContext, name: string, since: numb
 function describeUpgradeProblem({ deployment }: ValidationContext): string | null {
   const problem = deployment.upgradeProblem;
   return problem === null ? null : `; correct upgrade, which fails its trial (${problem})`;
-}
-
-function commandNotDeployed(name: string, node: number): ErrorReply {
-  return errorReply(
-    'UNKNOWN_OP',
-    `the code on node ${node} lacks the command ${name}, and would stop if it were logged; ` +
-      'deploy the same code on every member, or remove that node',
-  );
 }
 
 function validateEnable(context: ValidationContext, args: Request['args']): ErrorReply | null {
@@ -168,10 +156,6 @@ function validateSessionRequest(
   if (command.op !== 'session.open' || bookkeeping.sessions.size < sessionsMax) return null;
   const message = `the limit of ${sessionsMax} sessions is reached; close clients or raise client.sessions`;
   return { ...errorReply('BUSY', message), limit: 'client.sessions' };
-}
-
-function readText(raw: Raw | undefined): string | null {
-  return raw ? readString(raw) : null;
 }
 
 const NOT_INITIALIZED = errorReply(

@@ -63,10 +63,8 @@ export class ValueDigest {
  * @throws {UnsupportedValueError} with the path of a value that cannot be restored.
  */
 export function digestNow(state: unknown): { readonly sum: number; readonly tokens: number } {
-  const [encoder, digest] = [
-    new ExactEncoder(state, 'state', { isState: true }),
-    new ValueDigest(),
-  ];
+  const encoder = new ExactEncoder(state, 'state', { isState: true });
+  const digest = new ValueDigest();
   while (!encoder.isDone) digest.add(encoder.nextTokens());
   return { sum: digest.sum, tokens: encoder.tokens };
 }

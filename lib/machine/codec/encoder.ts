@@ -76,11 +76,6 @@ export class ExactEncoder {
   }
 
   /** @throws {UnsupportedValueError} with the path of a value that cannot be restored. */
-  nextChunk(): Buffer {
-    return packTokens(this.nextTokens());
-  }
-
-  /** Like `nextChunk`, without packing the tokens. */
   nextTokens(): Tokens {
     const stack = this.#stack;
     this.#tags = [];

@@ -28,26 +28,19 @@ export function encodeExact(
   return chunks;
 }
 
-/** @throws {TypeError} if the chunks are malformed. */
-export function decodeExact(chunks: unknown, memories: Layout['memories'] = []): unknown {
-  return decodeChunks(chunks, memories).finish();
-}
-
-/** Like `decodeExact`, but also rejects what an encoder with `isInput` rejects. */
-export function decodeExactInput(chunks: unknown): unknown {
-  const decoder = decodeChunks(chunks, []);
-  if (decoder.hasFloat16) throw new TypeError('an input cannot contain a Float16Array');
-  return decoder.finish();
-}
-
-function decodeChunks(chunks: unknown, memories: Layout['memories']): ExactDecoder {
+/**
+ * @param isInput also rejects what an encoder with that option rejects.
+ * @throws {TypeError} if the chunks are malformed.
+ */
+export function decodeExact(chunks: unknown, memories: Layout['memories'] = [], isInput = false) {
   if (!Array.isArray(chunks) || !chunks.every((chunk) => chunk instanceof Uint8Array)) {
     throw new TypeError('an exact value must be an array of binary chunks');
   }
   const decoder = new ExactDecoder();
   decoder.share(memories);
   for (const chunk of chunks) decoder.addChunk(chunk);
-  return decoder;
+  if (isInput && decoder.hasFloat16) throw new TypeError('an input cannot contain a Float16Array');
+  return decoder.finish();
 }
 
 let remainingItems = 0;

@@ -33,16 +33,11 @@ const CHANGE_EXPLAINERS = [
   explainTransfer,
   explainSnapshots,
 ];
+const ROUTINE_EXPLAINERS = [explainCommit, explainReads, explainRejections, explainHeartbeat];
 
 /** Returns one sentence for each thing that happened in the turn, or none if nothing changed. */
 export function explainTurn(before: StateSummary, turn: Turn, output: Output): readonly string[] {
-  return explainChanges(before, turn, output, [
-    ...CHANGE_EXPLAINERS,
-    explainCommit,
-    explainReads,
-    explainRejections,
-    explainHeartbeat,
-  ]);
+  return explainChanges(before, turn, output, [...CHANGE_EXPLAINERS, ...ROUTINE_EXPLAINERS]);
 }
 
 /**

@@ -1,7 +1,6 @@
 import type { Input } from '../raft/input.ts';
 import type { Log } from '../raft/log/log.ts';
 import { enabledVersion, OLDEST_VERSION } from '../raft/membership/cluster-version.ts';
-import type { Message } from '../raft/message.ts';
 import type { Output } from '../raft/output.ts';
 import { proposedRequestIds } from '../raft/proposals.ts';
 import { latestConfiguration } from '../raft/state/configurations.ts';
@@ -93,16 +92,12 @@ export function formatEntries(entries: readonly EntryId[]): string {
 export function formatFields(fields: object): string {
   return Object.entries(fields)
     .filter(([name, value]) => value !== undefined && (value !== null || NODE_FIELDS.has(name)))
-    .map(([name, value]) => formatField(name, value))
+    .map(([name, value]) => {
+      if (name === 'kind') return String(value);
+      if (value === true) return name;
+      return name === 'message' ? formatFields(value) : `${name}=${formatValue(name, value)}`;
+    })
     .join(' ');
-}
-
-function formatField(name: string, value: unknown): string {
-  if (name === 'kind') return String(value);
-  if (value === true) return name;
-  return name === 'message'
-    ? formatFields(value as Message)
-    : `${name}=${formatValue(name, value)}`;
 }
 
 const NODE_FIELDS: ReadonlySet<string> = new Set(['id', 'from', 'to', 'peer', 'leader', 'vote']);

@@ -39,24 +39,23 @@ const SNAPSHOT: is.Codec<Snapshot> = {
   },
 };
 
+/** Returns the codecs of consecutive fields that are numbers. */
+export function numbers<Name extends string>(...names: readonly Name[]) {
+  const codecs = Object.fromEntries(names.map((name) => [name, is.number]));
+  return codecs as Record<Name, typeof is.number>;
+}
+
 const TIMED_WRITE = is.orNull(is.struct({ index: is.number, startedAt: is.number }));
 
 const PACE = is.struct<Pace>({
-  loopLagMs: is.number,
-  diskLagMs: is.number,
-  sampledAt: is.number,
-  lastIndex: is.number,
+  ...numbers('loopLagMs', 'diskLagMs', 'sampledAt', 'lastIndex'),
   ownWrite: TIMED_WRITE,
   othersWrite: TIMED_WRITE,
   othersMs: is.number,
 });
 
 const LEADER = is.struct<Omit<Leader, 'name'>>({
-  round: is.number,
-  nextHeartbeatAt: is.number,
-  lastHeartbeatAt: is.number,
-  announcedCommit: is.number,
-  uncommittedBytes: is.number,
+  ...numbers('round', 'nextHeartbeatAt', 'lastHeartbeatAt', 'announcedCommit', 'uncommittedBytes'),
   reads: is.struct({
     waiting: is.list(is.number),
     inflight: is.orNull(
@@ -70,9 +69,7 @@ const LEADER = is.struct<Omit<Leader, 'name'>>({
     electedAt: is.number,
     confirmedAt: is.number,
     unconfirmed: is.list(is.struct({ round: is.number, sentAt: is.number })),
-    confirmedRound: is.number,
-    firstRound: is.number,
-    lastReadAt: is.number,
+    ...numbers('confirmedRound', 'firstRound', 'lastReadAt'),
   }),
   progress: is.map(
     is.number,
@@ -82,17 +79,9 @@ const LEADER = is.struct<Omit<Leader, 'name'>>({
       next: is.number,
       probeSent: is.boolean,
       loading: is.boolean,
-      pendingSnapshot: is.number,
-      snapshotAttempts: is.number,
-      inflightBytes: is.number,
-      sentAt: is.number,
-      sentAtRound: is.number,
-      lastContactAt: is.number,
-      round: is.number,
-      missedHeartbeats: is.number,
-      ackedIndex: is.number,
-      ackedAtRound: is.number,
-      regressedSince: is.number,
+      ...numbers('pendingSnapshot', 'snapshotAttempts', 'inflightBytes', 'sentAt', 'sentAtRound'),
+      ...numbers('lastContactAt', 'round', 'missedHeartbeats'),
+      ...numbers('ackedIndex', 'ackedAtRound', 'regressedSince'),
       inflight: is.list(is.struct({ last: is.number, bytes: is.number })),
       deliveredAt: is.number,
       bytesInTransit: is.number,
@@ -102,15 +91,7 @@ const LEADER = is.struct<Omit<Leader, 'name'>>({
     }),
   ),
   change: is.orNull(is.struct({ requestId: is.number, index: is.number })),
-  catchUps: is.list(
-    is.struct({
-      id: is.number,
-      round: is.number,
-      match: is.number,
-      target: is.number,
-      startedAt: is.number,
-    }),
-  ),
+  catchUps: is.list(is.struct(numbers('id', 'round', 'match', 'target', 'startedAt'))),
   departing: is.map(is.number, is.millisOrNull),
   linkCheck: is.struct({ round: is.number, sentAt: is.number }),
   pace: PACE,
@@ -129,9 +110,7 @@ const MISSED_PING = is.struct({ peer: is.number, at: is.number, congestedAt: is.
 
 const ROOM = is.orNull(
   is.struct<LogRoom>({
-    writable: is.number,
-    measuredIndex: is.number,
-    largestWrite: is.number,
+    ...numbers('writable', 'measuredIndex', 'largestWrite'),
     isExhausted: is.boolean,
     isNeeded: is.boolean,
   }),
@@ -155,9 +134,7 @@ const CAPACITY = is.struct<Capacity>({
   ),
   unmeasured: is.list(is.struct({ last: is.number, bytes: is.number })),
   readyIndex: is.number,
-  delayedAcks: is.list(
-    is.struct({ to: is.number, term: is.number, index: is.number, dueIndex: is.number }),
-  ),
+  delayedAcks: is.list(is.struct(numbers('to', 'term', 'index', 'dueIndex'))),
 });
 
 const CANDIDATE = is.struct({ votes: is.map(is.number, is.boolean) });
@@ -166,17 +143,9 @@ const CANDIDATE = is.struct({ votes: is.map(is.number, is.boolean) });
 export const STATE = is.struct<SavedState>({
   id: is.number,
   settings: is.struct({
-    heartbeatMs: is.number,
-    electionMsMin: is.number,
-    electionMsMax: is.number,
-    leaseMs: is.number,
-    diskStallMs: is.number,
-    inflightMessagesMax: is.number,
-    inflightBytesMax: is.number,
-    messageBytesMax: is.number,
-    windowBytesMax: is.number,
-    uncommittedBytesMax: is.number,
-    keepEntries: is.number,
+    ...numbers('heartbeatMs', 'electionMsMin', 'electionMsMax', 'leaseMs', 'diskStallMs'),
+    ...numbers('inflightMessagesMax', 'inflightBytesMax', 'messageBytesMax', 'windowBytesMax'),
+    ...numbers('uncommittedBytesMax', 'keepEntries'),
     releasesEntries: is.boolean,
   }),
   configurations: is.list(is.struct({ index: is.number, configuration: CONFIGURATION })),
@@ -184,9 +153,7 @@ export const STATE = is.struct<SavedState>({
   now: is.number,
   random: is.number,
   hard: is.struct({ term: is.number, vote: is.nodeOrNull }),
-  commit: is.number,
-  applyingIndex: is.number,
-  electionDeadline: is.number,
+  ...numbers('commit', 'applyingIndex', 'electionDeadline'),
   unpersistedSince: is.millisOrNull,
   clockAt: is.number,
   leaderCommit: is.entryId,
@@ -194,9 +161,7 @@ export const STATE = is.struct<SavedState>({
   transfer: is.orNull(
     is.struct({
       to: is.nodeOrNull,
-      term: is.number,
-      deadline: is.number,
-      round: is.number,
+      ...numbers('term', 'deadline', 'round'),
       sentTimeoutNow: is.boolean,
       requestIds: is.list(is.number),
       handOvers: is.number,
@@ -356,12 +321,7 @@ const INPUT = is.variant<Input, 'kind'>('kind', {
     limitIndex: is.trailing(is.number),
   }),
   SnapshotReceived: is.struct({ snapshot: SNAPSHOT }),
-  SnapshotSendFinished: is.struct({
-    to: is.number,
-    term: is.number,
-    index: is.number,
-    ok: is.boolean,
-  }),
+  SnapshotSendFinished: is.struct({ ...numbers('to', 'term', 'index'), ok: is.boolean }),
   // An input with `wallMs` always has `skipMs`, because only the last fields can be omitted.
   ExpiryDue: is.struct<Omit<Input<'ExpiryDue'>, 'kind'>>({
     skipMs: is.trailing(is.safeUint),

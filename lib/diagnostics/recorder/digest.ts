@@ -1,6 +1,6 @@
 import type { Snapshot } from '../../raft/log/snapshot.ts';
 import type { Envelope, Message } from '../../raft/message.ts';
-import type { Output, SnapshotAction } from '../../raft/output.ts';
+import type { Output } from '../../raft/output.ts';
 import type { Capacity } from '../../raft/state/capacity.ts';
 import type { Progress } from '../../raft/state/progress.ts';
 import type { Leader, RaftState } from '../../raft/state/state.ts';
@@ -119,7 +119,11 @@ function addEffects(hash: Hash, output: Output): void {
   if (applyBatch)
     addSnapshot(hash.add(applyBatch.upTo).add(applyBatch.entries.length), applyBatch.install);
   for (const { to, from, bytesMax } of output.loads) hash.add(to).add(from).add(bytesMax);
-  for (const action of output.snapshotActions) addSnapshotAction(hash, action);
+  for (const action of output.snapshotActions) {
+    hash.tag(action.kind);
+    if (action.kind !== 'send') addMessage(hash.add(action.from), action.message);
+    else addSnapshot(hash.add(action.to).add(action.term).add(action.attempt), action.snapshot);
+  }
 }
 
 /** Adds what the turn reports to clients and operators. */
@@ -139,12 +143,6 @@ function addResults(hash: Hash, output: Output): void {
 function addEnvelopes(hash: Hash, envelopes: readonly Envelope[]): void {
   hash.add(envelopes.length);
   for (const { from, to, message } of envelopes) addMessage(hash.add(from).add(to), message);
-}
-
-function addSnapshotAction(hash: Hash, action: SnapshotAction): void {
-  hash.tag(action.kind);
-  if (action.kind !== 'send') addMessage(hash.add(action.from), action.message);
-  else addSnapshot(hash.add(action.to).add(action.term).add(action.attempt), action.snapshot);
 }
 
 function addMessage(hash: Hash, m: Message): Hash {

@@ -26,8 +26,11 @@ export function* replay(segments: Iterable<RecordingSegment>): Generator<Replaye
   let last: { segment: RecordingSegment; state: RaftState; isVerified: boolean } | null = null;
   let number = 0;
   for (const segment of segments) {
-    if (last?.isVerified && isContinuation(last.segment, segment))
-      assertSameState(last.state, segment, number);
+    if (last?.isVerified && isContinuation(last.segment, segment)) {
+      const expected = pack(encodeFields(STATE, segment.startState));
+      if (!pack(encodeFields(STATE, last.state)).equals(expected))
+        throw mismatchError(segment, number, `the state after it is ${formatState(last.state)}`);
+    }
     const state = restoreSegmentState(segment);
     let isVerified = true;
     for (const recorded of segment.turns) {
@@ -79,11 +82,6 @@ function replayTurn(
     throw mismatchError(segment, number, `the replay results in ${formatState(state)}`);
   }
   return { ...replayed, result: { outcome: output } };
-}
-
-function assertSameState(state: RaftState, next: RecordingSegment, number: number): void {
-  if (pack(encodeFields(STATE, state)).equals(pack(encodeFields(STATE, next.startState)))) return;
-  throw mismatchError(next, number, `the state after it is ${formatState(state)}`);
 }
 
 function mismatchError(

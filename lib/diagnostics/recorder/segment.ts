@@ -7,7 +7,7 @@ import type { SavedState } from '../../raft/state/init.ts';
 import type { Millis } from '../../raft/types.ts';
 import { checksum } from '../../util/checksum.ts';
 import { version } from '../../util/version.ts';
-import { STATE } from './codecs.ts';
+import { numbers, STATE } from './codecs.ts';
 
 /**
  * The file format of a flight recording. Each segment is one file and can be replayed on its own.
@@ -136,11 +136,7 @@ const START_FIELDS = {
   node: is.number,
   incarnation: is.number,
   version: TEXT,
-  startedAt: is.number,
-  wall: is.number,
-  now: is.number,
-  turnsBefore: is.number,
-  skippedTurns: is.number,
+  ...numbers('startedAt', 'wall', 'now', 'turnsBefore', 'skippedTurns'),
 };
 
 /**

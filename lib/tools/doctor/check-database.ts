@@ -31,11 +31,9 @@ export async function* checkDatabase(
 ): AsyncGenerator<CheckResult, Index | null> {
   const directory = join(root, 'db');
   if (!isDirectory(directory)) {
+    const message = `${directory}: there is no database; the node will build it from the newest snapshot and the log`;
     if (existsSync(directory)) yield fatal(storageError('create', directory, NOT_A_DIRECTORY));
-    else {
-      const message = `${directory}: there is no database; the node will build it from the newest snapshot and the log`;
-      yield note(message);
-    }
+    else yield note(message);
     return 0;
   }
   if (existsSync(join(directory, CHECKSUMS_FILE))) {

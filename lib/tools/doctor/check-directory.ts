@@ -66,11 +66,8 @@ export async function* checkDirectory(
 
 function* checkLock(root: string): Generator<CheckResult> {
   const holder = lockHolder(root);
-  if (holder === null) yield ok('the directory is not locked');
-  else {
-    const message = `locked by pid ${holder || 'unknown'}: the node is running, so the log and recordings may change during the check, and the database is not checked`;
-    yield note(message);
-  }
+  const message = `locked by pid ${holder || 'unknown'}: the node is running, so the log and recordings may change during the check, and the database is not checked`;
+  yield holder === null ? ok('the directory is not locked') : note(message);
 }
 
 /**

@@ -15,18 +15,8 @@ import { DIFFERING_PEERS_FILE } from '../../machine/local-files.ts';
 import { CHECKSUMS_FILE } from '../../machine/replay-check.ts';
 import { readIdentity } from '../../storage/data-dir/data-directory.ts';
 import { DIVERGED_MARKER } from '../../storage/data-dir/diverged-marker.ts';
-import {
-  ENDPOINTS_FILE,
-  HANDOVER_FILE,
-  isNodeId,
-  KEYS_REQUIRED_FILE,
-  LEAVING_FILE,
-  NEIGHBORS_FILE,
-  OPTIONS_FILE,
-  OWN_KEY_FILE,
-  WAITING_FILE,
-  WORKERS_PREFIX,
-} from '../../storage/data-dir/file-names.ts';
+import * as fileNames from '../../storage/data-dir/file-names.ts';
+import { isNodeId, WORKERS_PREFIX } from '../../storage/data-dir/file-names.ts';
 import {
   IDENTITY_FILE,
   IDENTITY_TEMP_FILE,
@@ -43,26 +33,12 @@ import { GIT_IGNORE_FILE } from '../../util/git-ignore.ts';
 /** The directories of a node, relative to its root. The empty string is the root itself. */
 export const SUBDIRECTORIES = ['', 'wal', 'snapshots', 'db', 'flight'] as const;
 const NODE_MARKERS = [IDENTITY_FILE, LOCK_FILE, RESTORE_MARKER, 'wal'];
-const MACHINE_FILES = [
-  CHECKSUMS_FILE,
-  `${CHECKSUMS_FILE}.old`,
-  CRASH_MARKER_FILE,
-  DIFFERING_PEERS_FILE,
-];
+
 const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
   '': [
-    IDENTITY_FILE,
+    ...Object.values(fileNames).filter((it) => typeof it === 'string'),
     IDENTITY_TEMP_FILE,
-    LOCK_FILE,
-    ENDPOINTS_FILE,
-    OPTIONS_FILE,
-    HANDOVER_FILE,
-    KEYS_REQUIRED_FILE,
-    LEAVING_FILE,
-    WAITING_FILE,
-    NEIGHBORS_FILE,
     DIVERGED_MARKER,
-    OWN_KEY_FILE,
     RESTORE_MARKER,
     RESTORE_RECORD,
     RESERVE_FILE,
@@ -77,7 +53,10 @@ const KNOWN_FILES: Readonly<Record<string, readonly string[]>> = {
     STAMP_NAME,
     TEMPORARY_NAME,
     ...COPY_NAMES,
-    ...MACHINE_FILES,
+    CHECKSUMS_FILE,
+    `${CHECKSUMS_FILE}.old`,
+    CRASH_MARKER_FILE,
+    DIFFERING_PEERS_FILE,
   ],
 };
 

@@ -34,8 +34,10 @@ export async function readLog(walPath: string, disk: Disk = readOnlyDisk(walPath
   const root = dirname(resolve(walPath));
   /** Null if there is no readable identity file. The log can still be shown in that case. */
   const owner = await tryReadIdentity(root);
+  const readHeader = () =>
+    withFile(disk, segmentName(oldest), (file) => file.read(0, SECTOR_BYTES));
   /** The owner checksum that every segment header must have (segment.ts). */
-  const check = owner === null ? await readSegmentOwner(disk, oldest) : ownerChecksum(owner);
+  const check = owner ? ownerChecksum(owner) : (readOwnerChecksum(await readHeader()) ?? 0);
   const { files, ...inspection } = await inspectUntilStable(
     root,
     disk,
@@ -59,12 +61,6 @@ export async function readLog(walPath: string, disk: Disk = readOnlyDisk(walPath
   };
   const close = (): Promise<void> => files.close();
   return { ...inspection, owner, check, segments, batches, close, [Symbol.asyncDispose]: close };
-}
-
-function readSegmentOwner(disk: Disk, id: number): Promise<number> {
-  return withFile(disk, segmentName(id), async (file) => {
-    return readOwnerChecksum(await file.read(0, SECTOR_BYTES)) ?? 0;
-  });
 }
 
 /**

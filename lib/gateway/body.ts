@@ -67,7 +67,10 @@ function streamBody(call: Call): Promise<Buffer> {
       if (length > 0) chunk.copy(buffer, length);
       length = end;
     };
-    const timer = setTimeout(() => finish(createTimeoutError(length)), TRANSFER_MS_MAX);
+    const timer = setTimeout(() => {
+      const message = `only ${length} bytes of the body arrived within ${TRANSFER_MS_MAX} ms; check Content-Length, and retry`;
+      finish(rejection('TIMEOUT', message, 408));
+    }, TRANSFER_MS_MAX);
     call.onInterrupt = finish;
     request.on('data', onData).on('end', finish).resume();
   });
@@ -86,19 +89,11 @@ function checkHeaders({ headers }: IncomingMessage): void {
   const { 'content-length': length, 'content-encoding': encoding = 'identity' } = headers;
   if (Number(length) > BODY_BYTES_MAX) throw createSizeError(`${length}`);
   if (encoding === 'identity') return;
-  throw rejection(
-    'BAD_REQUEST',
-    `the body has the encoding ${quote(encoding)}; send it uncompressed`,
-    415,
-  );
+  const message = `the body has the encoding ${quote(encoding)}; send it uncompressed`;
+  throw rejection('BAD_REQUEST', message, 415);
 }
 
 function createSizeError(size: string): HttpError {
   const message = `the body has ${size} bytes, but the limit is ${BODY_BYTES_MAX}; split the request`;
   return rejection('TOO_LARGE', message);
-}
-
-function createTimeoutError(length: number): HttpError {
-  const message = `only ${length} bytes of the body arrived within ${TRANSFER_MS_MAX} ms; check Content-Length, and retry`;
-  return rejection('TIMEOUT', message, 408);
 }

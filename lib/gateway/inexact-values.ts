@@ -54,10 +54,8 @@ export async function rejectInexactExpectation(
 function findDoubtfulValue({ expect }: Comparison, isTyped: boolean): Raw | null {
   if (expect.kind !== 'value') return null;
   const { value } = expect;
-  return value.bytes.length > SMALL_BYTES_MAX ||
-    (!isTyped && STAND_IN.test(formatValue(value, false)))
-    ? value
-    : null;
+  if (value.bytes.length > SMALL_BYTES_MAX) return value;
+  return !isTyped && STAND_IN.test(formatValue(value, false)) ? value : null;
 }
 
 /** @param stored The value with which the comparison failed, if any. */

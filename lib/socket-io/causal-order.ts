@@ -66,12 +66,10 @@ export class CausalOrder {
       awaitedChecks: 0,
     }));
     this.markAlive(uid);
-    if (seq > sender.seq + 1)
-      this.#listener.onError(
-        createLossError(
-          `missed ${plural(seq - sender.seq - 1, 'message')} from the replica ${uid}`,
-        ),
-      );
+    if (seq > sender.seq + 1) {
+      const missed = plural(seq - sender.seq - 1, 'message');
+      this.#listener.onError(createLossError(`missed ${missed} from the replica ${uid}`));
+    }
     sender.seq = seq;
     sender.held.push(message as Numbered);
     this.#blocked.add(sender);
@@ -81,9 +79,8 @@ export class CausalOrder {
   /** Notes that something has arrived from a replica, and returns whether that replica is known. */
   markAlive(uid: string): boolean {
     const sender = this.#senders.get(uid);
-    if (sender === undefined) return false;
-    sender.awaitedChecks = 0;
-    return true;
+    if (sender) sender.awaitedChecks = 0;
+    return sender !== undefined;
   }
 
   /** Call it once per second. */

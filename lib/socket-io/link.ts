@@ -195,7 +195,12 @@ export class Link implements RosterListener {
   async #receive(): Promise<void> {
     // The loop gets the same error as `ready`, unless the subscription was merely closed or is late.
     this.#subscription.ready.then(
-      () => this.#onSubscribed(),
+      () => {
+        if (this.#state === 'closed') return;
+        this.#startup.onSubscribed();
+        // A replica that has stopped waiting has announced itself before it could hear the answers.
+        if (this.#startup.isComplete) this.onGap();
+      },
       () => {},
     );
     for await (const value of this.#subscription) {
@@ -208,13 +213,6 @@ export class Link implements RosterListener {
     }
   }
 
-  #onSubscribed(): void {
-    if (this.#state === 'closed') return;
-    this.#startup.onSubscribed();
-    // A replica that has stopped waiting has announced itself before it could hear the answers.
-    if (this.#startup.isComplete) this.onGap();
-  }
-
   /** If `ready` has timed out, the first gap says that the subscription has started. */
   #onSubscriptionGap(): void {
     if (this.#state === 'closed') return;
@@ -224,15 +222,12 @@ export class Link implements RosterListener {
 
   #onFrame(frame: Frame): void {
     if ('json' in frame) this.#onFrame(fromJsonMessage(frame));
-    else if (('uid' in frame ? frame.uid : frame.from) === this.uid) this.#onEcho();
-    else if ('uid' in frame) this.#order.receive(frame);
+    else if (('uid' in frame ? frame.uid : frame.from) === this.uid) {
+      this.#startup.onAnnounced();
+      this.#replicas.silence.onEcho();
+    } else if ('uid' in frame) this.#order.receive(frame);
     else if ('bytes' in frame) this.#onPart(frame);
     else if ('probe' in frame) this.#onProbe(frame);
-  }
-
-  #onEcho(): void {
-    this.#startup.onAnnounced();
-    this.#replicas.silence.onEcho();
   }
 
   #onPart(part: Part): void {

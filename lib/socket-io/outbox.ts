@@ -145,7 +145,11 @@ export class Outbox {
         continue;
       }
       const canSplit = error.code === 'TOO_LARGE' && size > VALUE_BYTES_MIN;
-      if (canSplit) this.#lowerLimit(size);
+      if (canSplit) {
+        const half = Math.max(VALUE_BYTES_MIN, Math.floor(size / 2));
+        this.#valueBytesMax = Math.min(this.#valueBytesMax, half);
+        this.#acceptedBytes = VALUE_BYTES_MIN;
+      }
       if (isLast && (canSplit || error.code === 'TOO_MANY_PENDING')) break;
       failures.set(error.code, error);
       // The backlog has waited just as long, and would otherwise need a timeout for each batch.
@@ -154,11 +158,5 @@ export class Outbox {
     for (const { bytes } of this.#entries.splice(0, doneCount))
       this.#backlogBytes -= bytes.length + ENTRY_OVERHEAD_BYTES;
     for (const error of failures.values()) this.#options.onError(error);
-  }
-
-  #lowerLimit(rejectedBytes: number): void {
-    const half = Math.max(VALUE_BYTES_MIN, Math.floor(rejectedBytes / 2));
-    this.#valueBytesMax = Math.min(this.#valueBytesMax, half);
-    this.#acceptedBytes = VALUE_BYTES_MIN;
   }
 }

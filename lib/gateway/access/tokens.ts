@@ -59,10 +59,8 @@ export class Tokens {
 
   /** Whether any token has a grant for which the gateway needs the role `write`. */
   get grantsWrites(): boolean {
-    const actions = [...this.#byHash.values()].flatMap(({ grants }) =>
-      grants.flatMap((grant) => grant.actions),
-    );
-    return actions.some((action) => action !== 'read' && action !== 'subscribe');
+    const grants = [...this.#byHash.values()].flatMap((token) => token.grants);
+    return grants.some(({ actions }) => actions.some((it) => it !== 'read' && it !== 'subscribe'));
   }
 
   /** @throws {HttpError} unless the `Authorization` header has a valid token. */
@@ -144,12 +142,8 @@ export class Tokens {
     const tokens = records.map((record): Token => {
       const known = this.#byHash.get(record.sha256);
       const usage = known?.usage ?? this.#usage.createTokenShare();
-      const token = {
-        ...record,
-        grants: record.allow.map(parseGrant),
-        owner: deriveOwner(record),
-        usage,
-      };
+      const grants = record.allow.map(parseGrant);
+      const token = { ...record, grants, owner: deriveOwner(record), usage };
       return known && isDeepStrictEqual(known, token) ? known : token;
     });
     this.#byHash = new Map(tokens.map((token) => [token.sha256, token]));

@@ -1,4 +1,3 @@
-import type { IncomingMessage } from 'node:http';
 import { authorize } from '../access/authorize.ts';
 import { isEventSource } from '../responder.ts';
 import { encodeBlocks } from '../streams/backlog.ts';
@@ -8,12 +7,6 @@ import type { RouteRequest, Services } from './context.ts';
 
 const KEEP_ALIVE = ': subscribed\n\n';
 const ID = 'id: 0\n';
-
-/** A channel cannot resume. Its ID only reveals a reconnection, before which messages may be missing. */
-function formatOpening(request: IncomingMessage): string {
-  const isReconnection = Boolean(request.headers['last-event-id']);
-  return KEEP_ALIVE + (isReconnection ? ID + GAP_EVENT : `:\n${ID}\n`);
-}
 
 /** `GET /v1/channels/NAME`: one event for each message, and a `gap` where some may be missing. */
 export async function serveChannel(
@@ -43,7 +36,9 @@ export async function serveChannel(
   try {
     await call.waitFor(feed.ready);
     events = new EventStream(call.responder, streams.backlog, () => KEEP_ALIVE);
-    events.write(encodeBlocks(formatOpening(call.responder.request)));
+    // A channel cannot resume. Its ID only reveals a reconnection, before which messages may be missing.
+    const isReconnection = Boolean(call.responder.request.headers['last-event-id']);
+    events.write(encodeBlocks(KEEP_ALIVE + (isReconnection ? ID + GAP_EVENT : `:\n${ID}\n`)));
     await call.waitFor();
   } finally {
     feed.leave(call);

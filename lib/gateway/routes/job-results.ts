@@ -92,7 +92,11 @@ export async function acknowledgeWithResults(
     if (!(error instanceof RaftmqError)) throw error;
     if (error.code !== 'TOO_LARGE' || error.outcome !== 'rejected') throw error;
     const given = args['results'] as readonly JobResult[];
-    const dropped = findLargest(given, count);
+    const dropped = given
+      .flatMap(({ id, value }) => (value === undefined ? [] : { id, bytes: pack(value).length }))
+      .sort((a, b) => b.bytes - a.bytes)
+      .slice(0, count)
+      .map(({ id }) => id);
     if (dropped.length === 0) throw error;
     const results = given.map((it) =>
       dropped.includes(it.id) ? { id: it.id, error: TOO_LARGE } : it,
@@ -104,12 +108,4 @@ export async function acknowledgeWithResults(
       unstored: [...new Set([...dropped, ...unstored])].filter((id) => !lost.includes(id)),
     };
   }
-}
-
-function findLargest(results: readonly JobResult[], count: number): readonly number[] {
-  return results
-    .flatMap(({ id, value }) => (value === undefined ? [] : { id, bytes: pack(value).length }))
-    .sort((a, b) => b.bytes - a.bytes)
-    .slice(0, count)
-    .map(({ id }) => id);
 }

@@ -12,18 +12,12 @@ import { prepareWait } from './job-results.ts';
 import { relay } from './relay.ts';
 
 const OP = 'queue.publish';
-const {
-  queue: _queue,
-  values: _values,
-  keys: _keys,
-  groups: _groups,
-  repeat: _repeat,
-  ...OPTIONS
-} = OFFERED_OPERATIONS.get(OP) as ArgumentTable;
+const NOT_OPTIONS = ['queue', 'values', 'keys', 'groups', 'repeat'];
+const ARGUMENTS = Object.entries(OFFERED_OPERATIONS.get(OP) as ArgumentTable);
 
 /** The options of one job. A query is flat, so the fields of `repeat` are options of their own. */
 export const JOB_QUERY: ArgumentTable = {
-  ...OPTIONS,
+  ...Object.fromEntries(ARGUMENTS.filter(([name]) => !NOT_OPTIONS.includes(name))),
   ...REPEAT_FIELDS,
   wait: QUEUE_OPERATIONS['queue.result'].args.wait,
   ...COMMON_QUERY,

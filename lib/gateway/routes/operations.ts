@@ -36,11 +36,10 @@ export async function serveOperation(services: Services, request: RouteRequest):
   const { parsed } = operation;
   const format = (result: Result): string => formatResult(result, isTyped);
   if (parsed.op === 'queue.take') return await takes.serve(call, { ...operation, parsed }, format);
-  if (parsed.op === 'queue.result' || parsed.op === 'queue.lost')
-    return call.reply(
-      format(await waitForResult(client, call, { ...operation, parsed })),
-      'rejected',
-    );
+  if (parsed.op === 'queue.result' || parsed.op === 'queue.lost') {
+    const result = await waitForResult(client, call, { ...operation, parsed });
+    return call.reply(format(result), 'rejected');
+  }
   audit(logger, call, operation);
   const result = await relay(services, call, operation);
   await rejectInexactExpectation(client, operation, result, isTyped);

@@ -30,9 +30,13 @@ export async function relay(services: Services, call: Call, operation: Operation
   try {
     return await send(op === 'lease.keep' ? { ...args, ...OUTSIDE_SESSION } : args);
   } catch (error) {
-    const reason = op === 'queue.release' ? shortenReason(args['reason'], error) : null;
-    if (reason === null) throw error;
-    return await send({ ...args, reason });
+    const { reason } = args;
+    const isFull =
+      error instanceof RaftmqError && error.code === 'NO_SPACE' && error.outcome === 'rejected';
+    const isLong = typeof reason === 'string' && Buffer.byteLength(reason) > SHORT_REASON_BYTES;
+    if (op !== 'queue.release' || !isFull || !isLong) throw error;
+    // A long reason needs space, and a worker that waited for it could not drain the jobs that free some.
+    return await send({ ...args, reason: describeReason(reason, SHORT_REASON_BYTES) });
   }
 }
 
@@ -45,14 +49,6 @@ function holdListing(call: Call, bytes: number): void {
     throw new HttpError(clientErrorReply('TOO_LARGE', message));
   }
   if (!call.tryHold(bytes)) throw createBufferError('rejected');
-}
-
-/** A long reason needs space, and a worker that waited for it could not drain the jobs that free some. */
-function shortenReason(reason: unknown, error: unknown): string | null {
-  const isFull =
-    error instanceof RaftmqError && error.code === 'NO_SPACE' && error.outcome === 'rejected';
-  const isLong = typeof reason === 'string' && Buffer.byteLength(reason) > SHORT_REASON_BYTES;
-  return isFull && isLong ? describeReason(reason, SHORT_REASON_BYTES) : null;
 }
 
 function isUpkeep(call: Call, { parsed }: Operation): boolean {

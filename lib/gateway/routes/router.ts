@@ -64,11 +64,8 @@ export function route(services: Services, call: Call): Promise<void> {
       response.setHeader('Allow', candidate.method === 'GET' ? 'GET, HEAD' : 'POST');
       const hint =
         candidate.serve === serveChannel ? '; to send a message, use POST /v1/channel.send' : '';
-      throw rejection(
-        'BAD_REQUEST',
-        `this route requires ${candidate.method}, not ${method}${hint}`,
-        405,
-      );
+      const message = `this route requires ${candidate.method}, not ${method}${hint}`;
+      throw rejection('BAD_REQUEST', message, 405);
     }
     const query = parseQuery(url.slice(path.length + 1), candidate.query);
     const name = decodeUrlPart(match[1] ?? '');

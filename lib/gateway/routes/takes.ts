@@ -10,8 +10,6 @@ import { asUpkeep, type Operation, OUTSIDE_SESSION } from '../operation.ts';
 const NO_JOBS: Result = { ok: true, claim: null, jobs: [] };
 const RELEASE_OPTIONS = asUpkeep({ builtIn: true, timeoutMs: WAIT_MS_MAX });
 
-type ClaimedJob = { readonly id: number };
-
 type Take = {
   readonly call: Call;
   readonly operation: Operation<'queue.take'>;
@@ -127,7 +125,7 @@ export class Takes {
     const { queue } = operation.parsed;
     let reason = 'the outcome of the take is unknown';
     if (result !== null) {
-      const ids = (result['jobs'] as readonly ClaimedJob[]).map(({ id }) => id);
+      const ids = (result['jobs'] as readonly { id: number }[]).map(({ id }) => id);
       if (ids.length === 0) return true;
       const args = { queue, claim: result['claim'], ids, as: 'unused', undelivered: true };
       try {

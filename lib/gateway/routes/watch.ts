@@ -24,9 +24,6 @@ export const WATCH_QUERY = {
   ...COMMON_QUERY,
 } as const;
 
-/** The content of an event ID. */
-type Position = { readonly clusterId: number; readonly rev: number };
-
 /** `GET /v1/watch`: one event for each batch of changes. A slow reader misses none. */
 export async function serveWatch(
   { client, streams }: Services,
@@ -82,7 +79,7 @@ async function readRevision(client: Client, prefix: string): Promise<number> {
   return (await client.prefix(prefix, { limit: 1, keysOnly: true })).at;
 }
 
-function parseEventId(header: unknown): Position | null {
+function parseEventId(header: unknown): { clusterId: number; rev: number } | null {
   if (!header) return null;
   const [, clusterId, rev] = /^(\d{1,15}):(\d{1,15})$/.exec(String(header)) ?? [];
   if (rev !== undefined) return { clusterId: Number(clusterId), rev: Number(rev) };

@@ -35,9 +35,7 @@ export class ChangeEncoder {
     const key = [clusterId, isTyped, batches[0]?.[0]?.rev, lastRevOf(batches.at(-1)), count].join();
     const format = (batch: Batch): string =>
       `${formatId(target, lastRevOf(batch))}data: ${formatResult(batch, isTyped)}\n\n`;
-    const blocks = this.#recent.get(key) ?? encodeBlocks(batches.map(format).join(''));
     if (this.#recent.size === 0) setImmediate(() => this.#recent.clear());
-    this.#recent.set(key, blocks);
-    return blocks;
+    return this.#recent.getOrInsertComputed(key, () => encodeBlocks(batches.map(format).join('')));
   }
 }

@@ -32,7 +32,13 @@ export class EventStream {
     response.shouldKeepAlive = false;
     response.writeHead(200, STREAM_HEADERS);
     if (request.method === 'HEAD') response.end();
-    response.on('drain', () => this.#onDrain());
+    response.on('drain', () => {
+      if (this.#isClosed) return;
+      this.#backlog.setBlocked(this, false);
+      this.#responder.setDeadline(null);
+      this.#release(this.#writtenCount);
+      this.#flush();
+    });
     this.#keepAlive = setInterval(() => {
       if (this.#queue.length === 0) this.write(encodeBlocks(formatKeepAlive()));
     }, KEEP_ALIVE_MS);
@@ -97,14 +103,6 @@ export class EventStream {
       if (remaining <= 0) break;
     }
     return hasRoom;
-  }
-
-  #onDrain(): void {
-    if (this.#isClosed) return;
-    this.#backlog.setBlocked(this, false);
-    this.#responder.setDeadline(null);
-    this.#release(this.#writtenCount);
-    this.#flush();
   }
 
   #release(count: number): void {

@@ -27,24 +27,19 @@ export class Streams {
 
   openChannel(channel: Channel, isTyped: boolean): ChannelFeed {
     const key = `${isTyped} ${channel.name}`;
-    return openFeed(this.#channels, key, () => new ChannelFeed(channel, isTyped));
+    const feed = this.#channels.getOrInsertComputed(key, () => new ChannelFeed(channel, isTyped));
+    feed.onClosed = () => this.#channels.delete(key);
+    return feed;
   }
 
   /** @param at The current revision, after which a new feed starts. */
   openWatch(target: WatchTarget, at: number): WatchFeed {
-    return openFeed(this.#watches, JSON.stringify(target), () => {
+    const key = JSON.stringify(target);
+    const feed = this.#watches.getOrInsertComputed(key, () => {
       const watch = this.#client.watch({ prefix: target.prefix, since: at });
       return new WatchFeed(watch, at, (batches) => this.#encoder.encode(target, batches));
     });
+    feed.onClosed = () => this.#watches.delete(key);
+    return feed;
   }
-}
-
-function openFeed<T extends ChannelFeed | WatchFeed>(
-  feeds: Map<string, T>,
-  key: string,
-  create: () => T,
-): T {
-  const feed = feeds.getOrInsertComputed(key, create);
-  feed.onClosed = () => feeds.delete(key);
-  return feed;
 }

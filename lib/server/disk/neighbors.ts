@@ -35,16 +35,11 @@ export class Neighbors {
       else sizes.delete(id);
     }
     const part = measureSpace(disk, [...sizes.values()]);
-    this.#saveIfChanged(part * SAVE_SHARE);
+    const isSaved = ([id, bytes]: [NodeId, number]): boolean =>
+      Math.abs(bytes - (this.#saved.get(id) ?? Infinity)) <= part * SAVE_SHARE;
+    const isCurrent = sizes.size === this.#saved.size && sizes.entries().every(isSaved);
+    if (!isCurrent && this.#space.neighborsFile?.write(sizes)) this.#saved = new Map(sizes);
     // A stopped node cannot shrink. If its files exceed its part, they count as another program's.
     return [...sizes].flatMap(([id, bytes]) => (reports.has(id) || bytes <= part ? bytes : []));
-  }
-
-  #saveIfChanged(tolerance: number): void {
-    const [sizes, saved] = [this.#sizes, this.#saved];
-    const isCurrent =
-      sizes.size === saved.size &&
-      [...sizes].every(([id, bytes]) => Math.abs(bytes - (saved.get(id) ?? Infinity)) <= tolerance);
-    if (!isCurrent && this.#space.neighborsFile?.write(sizes)) this.#saved = new Map(sizes);
   }
 }

@@ -9,6 +9,7 @@ import { createInodeCheck } from '../../storage/space/allocation-failure.ts';
 import { Volume } from '../../storage/space/volume.ts';
 import type { FileSize } from '../../storage/space/volume-files.ts';
 import { segmentId } from '../../storage/wal/segment.ts';
+import { attempt } from '../../util/attempt.ts';
 import { SpaceGauges } from './gauges.ts';
 
 /** The space on a node's file system and the node's share of it, in bytes. */
@@ -98,18 +99,12 @@ export function measureDisk(
 
 /** Lists files by name. A file may be renamed or removed meanwhile, and then counts as empty. */
 function listFiles(path: string): readonly MeasuredFile[] {
-  try {
-    return readdirSync(path)
-      .sort()
-      .map((name) => {
-        const { size = 0, blocks = 0 } =
-          statSync(join(path, name), { throwIfNoEntry: false }) ?? {};
-        return { name, bytes: size, allocatedBytes: blocks * STAT_BLOCK_BYTES };
-      });
-  } catch {
-    // The process may be out of file descriptors. Lasting problems are reported by the next write.
-    return [];
-  }
+  const measure = (name: string): MeasuredFile => {
+    const { size = 0, blocks = 0 } = statSync(join(path, name), { throwIfNoEntry: false }) ?? {};
+    return { name, bytes: size, allocatedBytes: blocks * STAT_BLOCK_BYTES };
+  };
+  // The process may be out of file descriptors. Lasting problems are reported by the next write.
+  return attempt(() => readdirSync(path).sort().map(measure)) ?? [];
 }
 
 /**

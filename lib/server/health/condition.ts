@@ -228,9 +228,8 @@ function describeConflicts(
   reasons: readonly PeerConflict['reason'][],
 ): string | null {
   const conflicts = status?.conflicts.filter(({ reason }) => reasons.includes(reason)) ?? [];
-  return (
-    conflicts.map(({ node, reason }) => `node ${node} ${CONFLICTS[reason]}`).join('; ') || null
-  );
+  const messages = conflicts.map(({ node, reason }) => `node ${node} ${CONFLICTS[reason]}`);
+  return messages.join('; ') || null;
 }
 
 function describeLag(stalenessMs: Millis): string {

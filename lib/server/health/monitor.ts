@@ -144,11 +144,8 @@ export class HealthMonitor {
     const isCurrent =
       state.status.role === 'leader' || now - this.#commitKnownAt < SAMPLE_GAP_MS_MAX;
     this.#commitKnownAt = commit === null ? Number.NEGATIVE_INFINITY : now;
-    const stalenessMs = this.#database.sample(
-      now,
-      isCurrent ? commit : null,
-      this.#context.stateMachine.applied,
-    );
+    const { applied } = this.#context.stateMachine;
+    const stalenessMs = this.#database.sample(now, isCurrent ? commit : null, applied);
     // A rolling restart stops the next node once this one is ready, and writes then wait for it.
     const isCatchingUp = !this.#database.hasSettled && state.status.role !== 'leader';
     return isCatchingUp && stalenessMs <= MAX_STALENESS_MS ? Number.POSITIVE_INFINITY : stalenessMs;

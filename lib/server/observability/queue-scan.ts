@@ -72,8 +72,8 @@ export function shareScans(clock: Pick<Clock, 'now' | 'after'>, scan: QueueReade
   let current: Promise<QueueOverview | null> | null = null;
   let previous: QueueOverview | null = null;
   let finishedAt = Number.NEGATIVE_INFINITY;
-  const start = (): Promise<QueueOverview | null> =>
-    new Promise((resolve) => {
+  return async () => {
+    current ??= new Promise((resolve) => {
       const cancelTimer = clock.after(TIMEOUT_MS, () => resolve(previous));
       const finish = (overview: QueueOverview | null): void => {
         cancelTimer();
@@ -84,8 +84,6 @@ export function shareScans(clock: Pick<Clock, 'now' | 'after'>, scan: QueueReade
       };
       scan().then(finish, () => finish(null));
     });
-  return async () => {
-    current ??= start();
     const overview = await current;
     return clock.now() - finishedAt > RESULT_AGE_MS_MAX ? null : overview;
   };

@@ -78,14 +78,9 @@ export class RecentEvents {
     const logEvent = [this.#lastEventId, Date.now(), level, event, publicFields] as const;
     this.#unpublishedLogEvents.push(logEvent);
     this.#logEvents.push(logEvent);
-    if (this.#logEvents.length > MAX_LOG_EVENTS) this.#evictLogEvent();
-  }
-
-  /**
-   * Evicts the oldest event of the most frequent kind, so that a warning that repeats for days
-   * cannot push out the leadership events.
-   */
-  #evictLogEvent(): void {
+    if (this.#logEvents.length <= MAX_LOG_EVENTS) return;
+    // Evict the oldest event of the most frequent kind, so that a warning that repeats for days
+    // cannot push out the leadership events.
     const kinds = Map.groupBy(this.#logEvents, ([, , , event]) => event).values();
     const [oldest] = kinds.reduce((most, kind) => (kind.length > most.length ? kind : most));
     this.#logEvents.splice(this.#logEvents.indexOf(oldest as LogEvent), 1);
@@ -132,14 +127,8 @@ export class RecentEvents {
     for (const heartbeat of this.#recentHeartbeats.splice(0)) this.#retain(heartbeat);
     this.#heartbeatsToKeep = HEARTBEATS_AROUND_ELECTION;
     const detail = 'granted' in message && message.granted ? 1 : 0;
-    this.#retain([
-      Date.now(),
-      direction,
-      peer,
-      message.kind as TracedMessageKind,
-      message.term,
-      detail,
-    ]);
+    const kind = message.kind as TracedMessageKind;
+    this.#retain([Date.now(), direction, peer, kind, message.term, detail]);
   }
 
   #retain(record: TracedMessage): void {

@@ -116,6 +116,12 @@ export class Reporter {
     const members = { index: status.configurationIndex, voters, outgoing, learners };
     const { applied } = stateMachine;
     const health = context.peerStatus?.current.health;
+    const followers = state.role.name === 'leader' ? [...state.role.progress] : [];
+    const others = followers.map(([id, progress]): FollowerReport => {
+      const matchIndex = trustedMatch(progress);
+      const lag = matchIndex === 0 ? null : state.log.last.index - matchIndex;
+      return [id, lag, this.recentEvents.roundTripsMs.get(id) ?? null];
+    });
     return {
       run: this.#startedAt,
       version,
@@ -129,35 +135,21 @@ export class Reporter {
       last,
       members,
       links: state.failover.connected,
-      others: this.#followers(state),
+      others,
       logBytes: log.bytesAfter(first - 1),
       work: readHistograms(context),
       ...(health && { health }),
       ...(context.space && { space: describeData(context.space.gauges.status, state.id) }),
     };
   }
-
-  #followers({ role, log }: RaftState): readonly FollowerReport[] {
-    if (role.name !== 'leader') return [];
-    return [...role.progress].map(([id, progress]) => {
-      const matchIndex = trustedMatch(progress);
-      const lag = matchIndex === 0 ? null : log.last.index - matchIndex;
-      return [id, lag, this.recentEvents.roundTripsMs.get(id) ?? null];
-    });
-  }
 }
 
-function readHistograms({
-  serviceMetrics,
-  raftMetrics,
-}: ReporterContext): LatencyHistograms | null {
-  if (!serviceMetrics || !raftMetrics) return null;
+function readHistograms(context: ReporterContext): LatencyHistograms | null {
+  const [requests, raftMetrics] = [context.serviceMetrics?.requests, context.raftMetrics];
+  if (!requests || !raftMetrics) return null;
   const { bounds, counts: syncs } = Histogram.read([raftMetrics.syncs]);
-  const [writes, reads] = [
-    serviceMetrics.requests.read('write'),
-    serviceMetrics.requests.read('read'),
-  ];
-  return { bounds, syncs, writes: writes.counts, reads: reads.counts };
+  const [writes, reads] = [requests.read('write').counts, requests.read('read').counts];
+  return { bounds, syncs, writes, reads };
 }
 
 function describeData(space: SpaceStatus, self: NodeId): DataReport {

@@ -78,10 +78,8 @@ export class DiskCheck {
       if (!running.has(id)) return 0;
       if (!report) return Number.POSITIVE_INFINITY;
       const end = this.#ledger.totalAt(report.applied) + report.writable;
-      return Math.min(
-        end,
-        this.#ledger.total + (publishLimit(report.dataLimit) - dataMax) / PAGE_OVERHEAD,
-      );
+      const room = (publishLimit(report.dataLimit) - dataMax) / PAGE_OVERHEAD;
+      return Math.min(end, this.#ledger.total + room);
     };
     return Math.min(endOf(self), quorumValue(configuration, endOf));
   }
@@ -110,11 +108,8 @@ export class DiskCheck {
 
   /** Returns whether a worker's write fits once garbage is reclaimed. */
   hasRoom(limits: SpaceLimits, bytes: number, freedBytes: number): boolean {
-    const demand = {
-      bytes,
-      data: this.measureData(limits) - freedBytes * PAGE_OVERHEAD,
-      isPublish: false,
-    };
+    const data = this.measureData(limits) - freedBytes * PAGE_OVERHEAD;
+    const demand = { bytes, data, isPublish: false };
     return findObstacle(limits, (report) => fits(report, demand)) === null;
   }
 

@@ -241,19 +241,11 @@ export class SpaceManager {
   #setGauges({ disk, budget, report, failure }: Check): void {
     const { required, data, dataLimit, writable, largestWrite } = budget;
     const { applied, isFull } = report;
+    const { free, isExhausted } = disk;
     const { gauges } = this.#context.space;
     const { fileBytes = 0, usedBytes = 0 } = this.#usage ?? {};
     const logLimit = budget.canCopy && budget.logLimit > 0 ? budget.logLimit : null;
-    gauges.disk.set({
-      failure,
-      free: disk.free,
-      required,
-      data,
-      dataLimit,
-      logLimit,
-      fileBytes,
-      usedBytes,
-    });
+    gauges.disk.set({ failure, free, required, data, dataLimit, logLimit, fileBytes, usedBytes });
     const isAmple = !this.#isTight;
     const readyIndex = isAmple ? Number.POSITIVE_INFINITY : applied;
     gauges.room.set({
@@ -261,7 +253,7 @@ export class SpaceManager {
       writable,
       measuredIndex: applied,
       isAmple,
-      isExhausted: disk.isExhausted,
+      isExhausted,
       readyIndex: isFull ? null : readyIndex,
     });
   }

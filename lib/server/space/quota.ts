@@ -58,10 +58,8 @@ export class Quota {
   /** Returns whether `bytes` more are certainly within the quota, after the writes in progress. */
   hasRoom(bytes: number): boolean {
     const [{ stateMachine, quotaBytes }, stored] = [this.#context, this.#storedBytes];
-    return (
-      stored === null ||
-      stored + this.#ledger.bytesAfter(stateMachine.applied) + bytes <= quotaBytes
-    );
+    if (stored === null) return true;
+    return stored + this.#ledger.bytesAfter(stateMachine.applied) + bytes <= quotaBytes;
   }
 
   /** @param project Runs a dry run of the write. It returns null if that must wait. */

@@ -116,14 +116,8 @@ export class Reclaimer {
       this.#run(() => this.#repack(isLow)).catch(this.#context.onError);
       return;
     }
-    const round = [
-      applied,
-      disk.free,
-      budget.space,
-      isLow,
-      needsExactData,
-      follower?.installable,
-    ].join();
+    const { installable } = follower ?? {};
+    const round = [applied, disk.free, budget.space, isLow, needsExactData, installable].join();
     const work = round !== this.#lastRound && this.#findWork(measurement, isLow);
     if (work) this.#lastRound = round;
     const job = work || this.#findIdleWork(budget);

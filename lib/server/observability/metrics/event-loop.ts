@@ -39,7 +39,11 @@ export class EventLoopMetrics {
     // V8's `GCProfiler` has to be replaced to be read, and a stopped one keeps recording until a full
     // collection frees it. A node with little garbage would accumulate hundreds of them.
     const observer = new PerformanceObserver((list) => {
-      for (const entry of list.getEntries()) this.#recordCollection(entry as GcEntry);
+      for (const { detail, duration } of list.getEntries() as GcEntry[]) {
+        // The only other kind is the minor collection of `--minor-ms`.
+        const kind = GC_KINDS.find((candidate) => GC_TYPES[candidate] === detail.kind);
+        this.collections.get(kind ?? 'minor')?.add(duration);
+      }
     });
     observer.observe({ type: 'gc' });
     let due = performance.now() + SAMPLE_INTERVAL_MS;
@@ -54,12 +58,6 @@ export class EventLoopMetrics {
       clearInterval(timer);
       observer.disconnect();
     };
-  }
-
-  #recordCollection({ detail, duration }: GcEntry): void {
-    // The only other kind is the minor collection of `--minor-ms`.
-    const kind = GC_KINDS.find((candidate) => GC_TYPES[candidate] === detail.kind);
-    this.collections.get(kind ?? 'minor')?.add(duration);
   }
 
   /** False if the thread does not exist or has not been sampled yet. */

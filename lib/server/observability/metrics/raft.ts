@@ -94,13 +94,12 @@ export function collectRaftMetrics(metrics: RaftMetrics, now: Millis): MetricVal
 function stateMetrics(state: RaftState, now: Millis): MetricValues {
   const { configuration, role, log } = state;
   const followers = role.name === 'leader' ? [...role.progress] : [];
+  const lags = followers.map(([id, it]) => [id, log.last.index - trustedMatch(it)] as const);
   const sinceContact = followers.map(([id, it]) => [id, (now - it.lastContactAt) / 1000] as const);
   return {
     raftmq_cluster_version: enabledVersion(configuration),
     raftmq_voters: configuration.voters.length,
-    raftmq_follower_lag_entries: followers.map(([follower, progress]) => {
-      return [{ follower }, log.last.index - trustedMatch(progress)];
-    }),
+    raftmq_follower_lag_entries: labelBy('follower', lags),
     raftmq_follower_silence_seconds: labelBy('follower', sinceContact),
   };
 }

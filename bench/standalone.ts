@@ -1,4 +1,4 @@
-import { type ClientMode, type Harness, withHarness } from '../lib/cli/bench/harness.ts';
+import { type Harness, withHarness } from '../lib/cli/bench/harness.ts';
 import { parseBenchOptions } from '../lib/cli/bench/options.ts';
 import { toErrorReport } from '../lib/cli/errors.ts';
 import { CommanderError } from '../lib/cli/parser.ts';
@@ -8,6 +8,15 @@ import { throwConfigError } from '../lib/util/config-errors.ts';
 import { ConfigError } from '../lib/util/errors.ts';
 import { parseCommandLine } from './parse-command-line.ts';
 import { supportsSecret } from './secret-support.ts';
+
+const CLIENT_MODES = {
+  raw: 'raw protocol',
+  library: 'client library',
+  both: 'raw protocol and client library, interleaved',
+};
+
+/** How the load reaches raftmq. */
+type ClientMode = keyof typeof CLIENT_MODES;
 
 export type StandaloneSpec<Options extends OptionTable> = {
   /** What the benchmark measures. It completes the sentence "Measures …". */
@@ -40,7 +49,8 @@ export function runStandalone<Options extends OptionTable>(
     const builds = (other ?? build)?.split(',') ?? [];
     const secret = builds.every(supportsSecret) ? options.secret : undefined;
     return await withHarness({ ...options, secret }, (harness) => {
-      harness.printHeader(title, spec.clientMode?.(values));
+      const mode = spec.clientMode?.(values);
+      harness.printHeader(title, mode && CLIENT_MODES[mode]);
       return benchmark(harness, values);
     });
   });

@@ -157,10 +157,9 @@ export class RaftmqCluster implements BenchCluster {
     const children = [...this.#children.values()];
     this.#children.clear();
     for (const child of children) child.stop();
-    const timer = setTimeout(() => {
+    using _deadline = setTimeout(() => {
       for (const child of children) child.kill();
     }, STOP_TIMEOUT_MS);
     await Promise.all(children.map(({ exited }) => exited));
-    clearTimeout(timer);
   }
 }

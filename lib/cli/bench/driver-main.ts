@@ -61,16 +61,12 @@ async function runJob(job: DriverJob): Promise<DriverReport> {
   return { operations: latencies.count, elapsedMs, stats, cpuMicros };
 }
 
-function sendAndExit(message: DriverMessage): void {
-  process.send?.(message, () => process.exit());
-}
-
-process.once('message', (job: DriverJob) => {
-  runJob(job).then(
-    (report) => sendAndExit({ report }),
-    (error: unknown) =>
-      sendAndExit({ error: error instanceof Error ? error.message : String(error) }),
+process.once('message', async (job: DriverJob) => {
+  const message: DriverMessage = await runJob(job).then(
+    (report) => ({ report }),
+    (error: unknown) => ({ error: error instanceof Error ? error.message : String(error) }),
   );
+  process.send?.(message, () => process.exit());
 });
 // If the parent dies, nothing else would stop the load.
 process.once('disconnect', () => process.exit());

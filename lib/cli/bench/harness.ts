@@ -28,15 +28,6 @@ export type ClusterUnderLoad = Omit<BenchCluster, 'system' | 'close'>;
 
 const PRELOAD_CONCURRENCY = 500;
 
-const CLIENT_MODES = {
-  raw: 'raw protocol',
-  library: 'client library',
-  both: 'raw protocol and client library, interleaved',
-};
-
-/** How the load reaches raftmq. */
-export type ClientMode = keyof typeof CLIENT_MODES;
-
 /**
  * Provides what every benchmark needs: a work directory on a disk, clusters, load from driver
  * processes, and text or JSON output. Closing the harness stops everything that it started.
@@ -77,13 +68,16 @@ export class Harness {
     else this.print(text);
   }
 
-  /** Prints the first lines of a benchmark: the host, what is measured, and the client mode. */
-  printHeader(title: string, mode: ClientMode = this.options.library ? 'library' : 'raw'): void {
+  /** Prints the first lines of a benchmark: the host, what is measured, and how the load is sent. */
+  printHeader(
+    title: string,
+    load = this.options.library ? 'client library' : 'raw protocol',
+  ): void {
     const { secret = NO_SECRET, settings } = this.options;
     const hasKeyFiles = settings['access.keys'] !== undefined;
     const access = hasKeyFiles ? 'key files' : secret === NO_SECRET ? 'open' : 'a secret';
     this.printInfo(describeHost(this.directory));
-    this.printInfo(`${title}; raftmq access: ${access}; raftmq load: ${CLIENT_MODES[mode]}`);
+    this.printInfo(`${title}; raftmq access: ${access}; raftmq load: ${load}`);
   }
 
   /** Prints `record` with `--json`, and `text` otherwise. */

@@ -25,16 +25,18 @@ export type BenchOperation = { readonly op: 'put' | 'get' | 'txn'; readonly key:
 export type OperationSource = () => BenchOperation | null;
 
 /** A fixed seed makes every run request the same keys in the same order. */
-const SEED = 20_140_619;
+function createRandom(): () => number {
+  let state = 20_140_619;
+  return () => {
+    state = nextRandom(state);
+    return fraction(state);
+  };
+}
 
 /** Generates an endless sequence of operations on uniformly random keys. */
 export function randomOperations(workload: BenchWorkload): OperationSource {
   const names = precomputeKeyNames(workload.keys);
-  let state = SEED;
-  const random = (): number => {
-    state = nextRandom(state);
-    return fraction(state);
-  };
+  const random = createRandom();
   return () => {
     const op = workload.op === 'mixed' ? (random() < 0.5 ? 'put' : 'get') : workload.op;
     return { op, key: names[Math.floor(random() * names.length)] as string };
@@ -63,11 +65,8 @@ function precomputeKeyNames(count: number): readonly string[] {
 /** Creates a pseudorandom value, so that compression in a disk or network gains little. */
 export function createValue({ size }: BenchWorkload): string {
   const alphabet = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_';
-  let state = SEED;
-  let value = '';
-  while (value.length < size) {
-    state = nextRandom(state);
-    value += alphabet[Math.floor(fraction(state) * alphabet.length)];
-  }
-  return value;
+  const random = createRandom();
+  return Array.from({ length: size }, () => alphabet[Math.floor(random() * alphabet.length)]).join(
+    '',
+  );
 }

@@ -198,8 +198,7 @@ export function toWallTime({ start }: Pick<RecordingSegment, 'start'>, now: numb
  * a number.
  */
 function formatTime(wall: number): string {
-  const time = new Date(wall);
-  return Number.isNaN(time.getTime()) ? `${wall} ms` : time.toISOString();
+  return new Date(wall).toJSON() ?? `${wall} ms`;
 }
 
 export function formatTurn(summary: TurnSummary, paint: Paint): string {

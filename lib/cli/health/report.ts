@@ -112,23 +112,18 @@ export function findClusterProblem(survey: Survey): string | null {
   return led.length === 0 ? 'there is no leader' : findSplit(led);
 }
 
-/** Returns a problem if growing writes are rejected. */
-export function findSpaceProblem(survey: Survey): string | null {
-  const space = findReachedLimit(survey);
-  return space?.limit ? describeLimit(space.limit, space.node) : null;
-}
-
 /**
- * Returns the space of a node whose limit makes the cluster reject writes. Neither a minority of full
+ * Returns a problem if a limit makes the cluster reject growing writes. Neither a minority of full
  * disks nor the quota of a follower does that.
  */
-function findReachedLimit(survey: Survey): Status['space'] {
+export function findSpaceProblem(survey: Survey): string | null {
   const statuses = listReached(survey).map(({ status }) => status);
   const leader = findLeader(survey);
   const overQuota = (leader ? [leader] : statuses).find(({ space }) => space?.limit === 'quota');
   const limited = statuses.filter(({ space }) => space?.limit === 'disk');
-  if (overQuota || limited.length === 0) return overQuota?.space;
-  const members = survey.members.map(({ member }) => member);
+  if (overQuota) return describeLimit('quota', overQuota.node);
+  const full = limited[0]?.space;
+  if (!full) return null;
   const leaderId = leader?.node ?? statuses.find((status) => status.leader !== null)?.leader;
   const unusable = new Set([
     ...limited.map(({ space }) => space?.node),
@@ -137,10 +132,9 @@ function findReachedLimit(survey: Survey): Status['space'] {
     // A node reports a peer that is down as silent.
     ...(leader?.silent ?? []),
   ]);
-  const voters = members.filter(({ role }) => role === 'voter');
+  const voters = survey.members.map(({ member }) => member).filter(({ role }) => role === 'voter');
   const hasQuorum = voters.filter(({ id }) => !unusable.has(id)).length >= majority(voters.length);
-  const isAccepting = hasQuorum && !unusable.has(leaderId);
-  return isAccepting ? undefined : limited[0]?.space;
+  return hasQuorum && !unusable.has(leaderId) ? null : describeLimit('disk', full.node);
 }
 
 function isBeyondPublishLimit({ space }: Status): boolean {

@@ -42,7 +42,11 @@ export function openNodeConsole(config: Config, id: number): NodeConsole {
     logger: withoutEndpoints(logger),
     onStarted(node, getContext) {
       output.write(formatEndpoints(getContext(), config));
-      sample = () => takeSample(node, getContext());
+      sample = () => {
+        const [{ reporter, isJoining }, status] = [getContext(), node.status()];
+        if (status === null || reporter === undefined) return null;
+        return { status, isJoining, heartbeats: { ...reporter.recentEvents.heartbeatCounts } };
+      };
     },
   };
 }
@@ -79,12 +83,6 @@ function startStatusLine(output: LineOutput, id: number, sample: () => NodeSampl
   });
   // This must run before `output` writes its last lines.
   process.prependListener('exit', () => line.close());
-}
-
-function takeSample(node: RunningNode, { reporter, isJoining }: RaftContext): NodeSample | null {
-  const status = node.status();
-  if (status === null || reporter === undefined) return null;
-  return { status, isJoining, heartbeats: { ...reporter.recentEvents.heartbeatCounts } };
 }
 
 /** Removes the endpoints from the `node.start` event, because `formatEndpoints` lists them. */

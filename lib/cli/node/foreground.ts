@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { isatty } from 'node:tty';
+import { attempt } from '../../util/attempt.ts';
 
 /** The process group of this process, and the foreground group of its controlling terminal. */
 export type ProcessGroups = { readonly own: number; readonly foreground: number };
@@ -14,13 +15,10 @@ export function watchForeground(): () => boolean {
   // A shell script leaves its background jobs in its own group, but gives them no standard input.
   const hasInput = isatty(0);
   const check = (read: () => ProcessGroups): boolean => {
-    try {
-      const { own, foreground } = read();
-      // A process without a controlling terminal is not subject to job control.
-      return foreground <= 0 || (own === foreground && hasInput);
-    } catch {
-      return false; // For example, the process has reached its limit of open files.
-    }
+    const groups = attempt(read); // For example, the process may have reached its limit of open files.
+    if (groups === null) return false;
+    // A process without a controlling terminal is not subject to job control.
+    return groups.foreground <= 0 || (groups.own === groups.foreground && hasInput);
   };
   if (process.platform === 'linux') return () => check(readGroupsFromProc);
   let isForeground = check(readGroupsFromPs);

@@ -16,7 +16,7 @@ import type { WORK } from '../syntax/queues.ts';
 import type { OptionValues } from '../syntax/types.ts';
 import { warn } from '../terminal.ts';
 import { ResultFile } from './job-output.ts';
-import { JobProcess } from './job-process.ts';
+import { type JobProcess, startJobProcess } from './job-process.ts';
 
 export type CommandSpec = OptionValues<typeof WORK.options> & {
   readonly program: string;
@@ -139,7 +139,7 @@ export class CommandWorker {
     };
     const input = typeof value === 'string' || value instanceof Uint8Array ? value : toText(value);
     const onProgress = this.#spec.progress ? job.progress : undefined;
-    return JobProcess.start(watchdog, { program, argv, env, input, output, onProgress });
+    return startJobProcess(watchdog, { program, argv, env, input, output, onProgress });
   }
 
   /**
@@ -150,11 +150,9 @@ export class CommandWorker {
     const { signal } = job;
     const { timeout: timeoutMs, 'kill-after': killAfterMs = KILL_AFTER_MS_DEFAULT } = this.#spec;
     const deadlineMs = performance.now() + (timeoutMs ?? Number.POSITIVE_INFINITY);
-    let timer: NodeJS.Timeout | undefined;
-    const timedOut = new Promise<never>((_, reject) => {
-      if (timeoutMs === undefined) return;
-      timer = setTimeout(reject, timeoutMs, new Error(`timed out after ${timeoutMs} ms`));
-    });
+    const { promise: timedOut, reject } = Promise.withResolvers<never>();
+    const expire = (): void => reject(new Error(`timed out after ${timeoutMs} ms`));
+    using _timer = timeoutMs === undefined ? null : setTimeout(expire, timeoutMs);
     try {
       const exit = await abortable(Promise.race([running.exited, timedOut]), signal);
       if (exit.code === 0) return null;
@@ -172,8 +170,6 @@ export class CommandWorker {
     } catch (reason) {
       await terminate(running, killAfterMs);
       return (reason as Error).message;
-    } finally {
-      clearTimeout(timer);
     }
   }
 

@@ -138,12 +138,10 @@ function listFacts(job: Partial<JobRecord>): readonly Fact[] {
 
 /** Lists what the handler has reported. */
 function listOutput(job: Partial<JobRecord>, format: (value: unknown) => string): readonly Fact[] {
-  const output = [
-    ['progress', job.progress],
-    ['result', job.result],
-    ['result error', job.resultError],
-  ] as const;
-  return output.map(([label, value]) => [label, value === undefined ? undefined : format(value)]);
+  const output = { progress: job.progress, result: job.result, 'result error': job.resultError };
+  return Object.entries(output).flatMap(([label, it]) =>
+    it === undefined ? [] : [[label, format(it)]],
+  );
 }
 
 function joinFacts(facts: readonly Fact[], separator: string): readonly string[] {

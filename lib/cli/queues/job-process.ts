@@ -1,10 +1,10 @@
-import type { ChildProcess, StdioOptions } from 'node:child_process';
+import type { StdioOptions } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { type FileHandle, open, unlink, writeFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { includeChild, type ProcessTable, signalIfPossible } from '../supervision/process-table.ts';
+import { includeChild, signalIfPossible } from '../supervision/process-table.ts';
 import type { ProcessSet } from '../supervision/stop.ts';
 import type { Watchdog, WatchedCommand } from '../supervision/watchdog.ts';
 import { readProgress } from './job-output.ts';
@@ -24,49 +24,33 @@ export type ProcessSpec = {
  * The command of one job. It has a session of its own, so that Ctrl-C reaches only the worker,
  * and so that the worker can find the command and everything that it has started.
  */
-export class JobProcess implements ProcessSet {
-  readonly exited: WatchedCommand['exited'];
-  readonly release: WatchedCommand['release'];
-  readonly #child: ChildProcess;
+export type JobProcess = ProcessSet & Pick<WatchedCommand, 'exited' | 'release'>;
 
-  /** @throws If the program cannot be started. */
-  static async start(watchdog: Watchdog, spec: ProcessSpec): Promise<JobProcess> {
-    const { program, argv, env, input, output, onProgress } = spec;
-    const file = await openInput(input);
-    try {
-      const stdio: StdioOptions = [file?.fd ?? 'pipe', output ?? 'inherit', 'inherit'];
-      if (onProgress) stdio.push('pipe');
-      const command = await watchdog.spawn(program, argv, { stdio, env, detached: true });
-      const { child } = command;
-      // A command need not read its input. Only its exit code decides the outcome.
-      child.stdin?.on('error', () => {}).end(input);
-      if (onProgress) readProgress(child.stdio[3] as Socket, onProgress);
-      return new JobProcess(command);
-    } finally {
-      file?.close().catch(() => {});
-    }
-  }
-
-  private constructor({ child, exited, release }: WatchedCommand) {
-    this.release = release;
-    this.#child = child;
-    this.exited = exited;
-  }
-
-  find(table: ProcessTable): ProcessTable {
-    return includeChild(
-      table.filter(({ session }) => session === this.#child.pid),
-      this.#child,
-    );
-  }
-
-  /** A process may move to a process group of its own, as `timeout` does. */
-  signal(signal: NodeJS.Signals, table: ProcessTable): void {
-    for (const group of new Set([
-      this.#child.pid as number,
-      ...this.find(table).map((it) => it.group),
-    ]))
-      signalIfPossible(-group, signal);
+/** @throws If the program cannot be started. */
+export async function startJobProcess(watchdog: Watchdog, spec: ProcessSpec): Promise<JobProcess> {
+  const { program, argv, env, input, output, onProgress } = spec;
+  const file = await openInput(input);
+  try {
+    const stdio: StdioOptions = [file?.fd ?? 'pipe', output ?? 'inherit', 'inherit'];
+    if (onProgress) stdio.push('pipe');
+    const options = { stdio, env, detached: true };
+    const { child, exited, release } = await watchdog.spawn(program, argv, options);
+    // A command need not read its input. Only its exit code decides the outcome.
+    child.stdin?.on('error', () => {}).end(input);
+    if (onProgress) readProgress(child.stdio[3] as Socket, onProgress);
+    const find: ProcessSet['find'] = (table) =>
+      includeChild(
+        table.filter(({ session }) => session === child.pid),
+        child,
+      );
+    // A process may move to a process group of its own, as `timeout` does.
+    const signal: ProcessSet['signal'] = (name, table) => {
+      const groups = new Set([child.pid as number, ...find(table).map((it) => it.group)]);
+      for (const group of groups) signalIfPossible(-group, name);
+    };
+    return { exited, release, find, signal };
+  } finally {
+    file?.close().catch(() => {});
   }
 }
 

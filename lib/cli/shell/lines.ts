@@ -78,23 +78,18 @@ export function openHistory(option: string | undefined) {
   const text = attempt(() => readFileSync(file, 'utf8')) ?? '';
   return {
     lines: text.split('\n').filter(Boolean).reverse().slice(0, HISTORY_MAX),
-    save: (lines: readonly string[]) => writeHistory(file, lines),
+    /** Writes the oldest line first. Only the owner can read the file, because values may be secret. */
+    save(lines: readonly string[]): string | null {
+      const kept = lines.slice(0, HISTORY_MAX).reverse();
+      try {
+        mkdirSync(dirname(file), { recursive: true });
+        writeFileSync(file, kept.map((line) => `${line}\n`).join(''), { mode: 0o600 });
+        return null;
+      } catch (error) {
+        return `cannot save the shell history to ${file}: ${(error as Error).message}`;
+      }
+    },
   };
-}
-
-/**
- * Writes the history, oldest line first. Only the owner can read the file, because values may be
- * secret.
- */
-function writeHistory(file: string, lines: readonly string[]): string | null {
-  const kept = lines.slice(0, HISTORY_MAX).reverse();
-  try {
-    mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(file, kept.map((line) => `${line}\n`).join(''), { mode: 0o600 });
-    return null;
-  } catch (error) {
-    return `cannot save the shell history to ${file}: ${error instanceof Error ? error.message : error}`;
-  }
 }
 
 /** A readline completion: the candidates, and the part of the line that they replace. */
@@ -121,18 +116,14 @@ export async function complete(
   if (command === 'help') return [startingWith(word, names), word];
   if (command === 'unlock') return [startingWith(word, locks.filter(needsNoQuotes)), word];
   const type = findCommand(command)?.parameters[0]?.type;
+  const stale = { read: 'stale', timeoutMs: COMPLETION_TIMEOUT_MS } as const;
   try {
     if (type === 'key') {
-      const options = {
-        limit: KEY_CANDIDATES_MAX,
-        read: 'stale',
-        timeoutMs: COMPLETION_TIMEOUT_MS,
-      } as const;
-      const { entries } = await client.prefix(word, options);
+      const { entries } = await client.prefix(word, { ...stale, limit: KEY_CANDIDATES_MAX });
       return [entries.map(({ key }) => key).filter(needsNoQuotes), word];
     }
     if (['publish', 'queues', 'groups'].includes(command)) {
-      const queues = await client.queues({ read: 'stale', timeoutMs: COMPLETION_TIMEOUT_MS });
+      const queues = await client.queues(stale);
       return [startingWith(word, queues.map(({ name }) => name).filter(needsNoQuotes)), word];
     }
     if (type === 'member') {

@@ -39,7 +39,11 @@ export class ShellLocks extends EventEmitter<LockEvents> {
     const subject = `the lock ${JSON.stringify(name)}`;
     if (this.#held.has(name))
       throwConfigError(`this shell already holds ${subject}; use unlock to release it`);
-    this.#handleSignals();
+    if (!this.#isHandlingSignals) {
+      // The default action of a signal would leave the locks taken until their lease expires.
+      for (const it of EXIT_SIGNALS) process.once(it, () => this.emit('signal', it));
+    }
+    this.#isHandlingSignals = true;
     // Unlike `lock`, `tryLock` fails if the cluster is unreachable, and reveals that there is a wait.
     let lock = await this.#client.tryLock(name, { signal });
     if (lock === null) {
@@ -73,12 +77,5 @@ export class ShellLocks extends EventEmitter<LockEvents> {
       );
     await lock.release();
     return ['ok'];
-  }
-
-  /** The default action of a signal would leave the locks taken until their lease expires. */
-  #handleSignals(): void {
-    if (this.#isHandlingSignals) return;
-    this.#isHandlingSignals = true;
-    for (const signal of EXIT_SIGNALS) process.once(signal, () => this.emit('signal', signal));
   }
 }

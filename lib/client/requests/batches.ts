@@ -44,7 +44,8 @@ export function dequeueBatch(
       const { length } = request.frame;
       const inflight = inflightBytes + bytes;
       if (places >= capacity) break;
-      if (inflight > 0 && inflight + length > INFLIGHT_BYTES_MAX) break;
+      // A huge request cannot wait for an idle connection, because a worker always has a take in flight.
+      if (inflight + Math.min(length, INFLIGHT_BYTES_MAX / 2) > INFLIGHT_BYTES_MAX) break;
       if (countedRequests === BATCH_MAX || (bytes > 0 && bytes + length > BATCH_BYTES_MAX)) break;
       if (bytes > CHAINED_BYTES_MAX && request.sessionFields?.follows) break;
       if (isReadOnly(request.spec.op)) countedRequests += 1;

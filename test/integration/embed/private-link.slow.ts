@@ -76,3 +76,15 @@ onLinux('a child of the application does not inherit the link', async (t) => {
   await node.ready;
   t.is(listFiles(), before);
 });
+
+test.serial('a request above 4 MiB does not wait for the take of an idle worker', async (t) => {
+  await using node = await startNode({ data: temporaryDirectory(t) });
+  const { client } = node;
+  const job = Promise.withResolvers();
+  client.queue('idle').work(job.resolve);
+  await client.queue('idle').publish(1, PATIENT);
+  await job.promise;
+  await client.queue('idle').idle();
+  // The take lasts for up to 10 s, and the next one follows at once.
+  await t.throwsAsync(client.put('a', Buffer.alloc(5e6)), { code: 'TOO_LARGE' });
+});

@@ -9,16 +9,17 @@ import { attempt } from '../../util/attempt.ts';
 import { wallNow } from '../../util/real-timers.ts';
 import type { EmbeddedNode } from './embedded-node.ts';
 import type { NodeConnection } from './own-client.ts';
-import { createName, LockedFile, OWN_FILES, WorkerFile } from './worker-file.ts';
+import { LockedFile, OWN_FILES, WorkerFile } from './worker-file.ts';
 
 const POLL_MS = 250;
 /** A caller whose shared node runs elsewhere only looks whether it has taken over. */
 const IDLE_POLL_MS = 500;
 /**
- * A job may end each process that runs it, and systemd gives up after five starts in 10 s. So a directory
- * makes only this many reports in that time. An empty file stands for each, because it outlasts the process.
+ * A job may end each process that runs it, and systemd gives up after five starts in 10 s. So only the first
+ * two crashes of a directory in that time are reported, each after its delay. If further fatal jobs are
+ * ready, they end the process during the second delay, and count before the first one returns again.
  */
-const REPORTS = { max: 2, periodMs: 10_000 };
+const CRASHES = { periodMs: 10_000, delaysMs: [0, 400] };
 
 /** Records the workers of the caller, and reports those of other processes until the caller stops. */
 export function superviseWorkers(
@@ -41,49 +42,40 @@ export function superviseWorkers(
 
 /** Returns whether the directory had any files of other processes. */
 async function reportEnded(root: string, client: Client): Promise<boolean> {
+  const now = wallNow();
+  const isRecent = (time: number): boolean => Math.abs(now - time) < CRASHES.periodMs;
   const names = (attempt(() => readdirSync(root)) ?? []).filter(
     (name) => name.startsWith(WORKERS_PREFIX) && !OWN_FILES.has(name),
   );
-  const others = names.filter((name) => !isRecentReport(join(root, name)));
-  if (names.length - others.length >= REPORTS.max) return true;
-  const ended = others.flatMap((name) => LockedFile.tryOpen(root, name) ?? []);
-  let remove = true;
-  try {
-    await expire(
-      root,
-      client,
-      ended.flatMap((file) => file.read()),
-    );
-  } catch (reason) {
-    // After any other error, such as that of cluster version 10, the leases expire by themselves.
-    remove = !isTransient(reason) && !hasCode(reason, 'CLOSED');
+  const ended = names.flatMap((name) => {
+    const stats = attempt(() => statSync(join(root, name)));
+    // The process of a new, empty file is just about to lock it.
+    if (!stats || (stats.size === 0 && isRecent(stats.mtimeMs))) return [];
+    const file = LockedFile.tryOpen(root, name);
+    return file ? { file, ...file.readEnded(now) } : [];
+  });
+  // Processes whose ends were noticed together count as one crash.
+  const crashes = new Set(ended.map(({ endedAt }) => endedAt).filter(isRecent));
+  const delayMs = CRASHES.delaysMs[Math.max(0, crashes.size - 1)] ?? Number.POSITIVE_INFINITY;
+  const isDue = Math.abs(now - Math.max(...crashes)) >= delayMs;
+  const leases = ended.flatMap(({ leases }) => leases);
+  const isReported = isDue && (await expire(client, leases));
+  for (const { file, leases, endedAt } of ended) {
+    if (isReported && leases.length > 0) file.write([], endedAt);
+    file.close({ remove: leases.length === 0 && !isRecent(endedAt) });
   }
-  for (const file of ended) file.close({ remove });
   return names.length > 0;
 }
 
-/** A file that its process is just about to lock looks the same, so it is left alone too. */
-function isRecentReport(path: string): boolean {
-  const stats = attempt(() => statSync(path));
-  return stats?.size === 0 && Math.abs(wallNow() - stats.mtimeMs) < REPORTS.periodMs;
-}
-
-async function expire(root: string, client: Client, leases: readonly number[]): Promise<void> {
-  const send = async (op: 'lease.get' | 'lease.revoke', lease: number): Promise<number[]> => {
-    try {
-      const args = op === 'lease.get' ? { lease } : { lease, crashed: true };
-      await client.request(op, args, { builtIn: true });
-      return [lease];
-    } catch (reason) {
-      if (hasCode(reason, 'LEASE_EXPIRED')) return [];
-      throw reason;
-    }
-  };
-  const live = (await Promise.all(leases.map((lease) => send('lease.get', lease)))).flat();
-  if (live.length === 0) return;
-  // The report is recorded first, because one of its jobs may end this process.
-  const report = LockedFile.tryOpen(root, createName());
-  if (report === null) return;
-  report.close({ remove: false });
-  await Promise.all(live.map((lease) => send('lease.revoke', lease)));
+/** Returns false if it should be repeated. */
+async function expire(client: Client, leases: readonly number[]): Promise<boolean> {
+  const results = await Promise.allSettled(
+    leases.map((lease) =>
+      client.request('lease.revoke', { lease, crashed: true }, { builtIn: true }),
+    ),
+  );
+  // After any other error, such as that of cluster version 10, the leases expire by themselves.
+  return !results.some(
+    (it) => it.status === 'rejected' && (isTransient(it.reason) || hasCode(it.reason, 'CLOSED')),
+  );
 }

@@ -12,7 +12,9 @@ import { tryLock } from '../../storage/data-dir/lock.ts';
 import { openForOwner } from '../../storage/data-dir/owner.ts';
 import { attempt } from '../../util/attempt.ts';
 
-type Contents = { readonly format: 1; readonly file: string; readonly leases: readonly number[] };
+/** `endedAt` is the time at which another process first found the file without its lock. */
+type Ended = { readonly leases: readonly number[]; readonly endedAt: number };
+type Contents = { readonly format: 1; readonly file: string } & Partial<Ended>;
 
 /** The names of the files that this process holds. */
 export const OWN_FILES: Set<string> = new Set();
@@ -36,17 +38,13 @@ export class WorkerFile {
   }
 
   #update(): void {
-    const file = this.#file ?? LockedFile.tryOpen(this.#root, createName());
+    const file = this.#file ?? LockedFile.tryOpen(this.#root, WORKERS_PREFIX + randomUUID());
     if (file === null) return;
     this.#file = this.#leases.size > 0 ? file : null;
     if (this.#file === null) return file.close({ remove: true });
     OWN_FILES.add(file.name);
     file.write([...this.#leases]);
   }
-}
-
-export function createName(): string {
-  return WORKERS_PREFIX + randomUUID();
 }
 
 export class LockedFile {
@@ -70,20 +68,24 @@ export class LockedFile {
   }
 
   /** Spaces cover the rest of the earlier text, so that a crash cannot come between a write and a truncation. */
-  write(leases: readonly number[]): void {
+  write(leases: readonly number[], endedAt?: number): void {
     attempt(() => {
-      const contents: Contents = { format: 1, file: this.#identify(), leases };
+      const contents = { format: 1, file: this.#identify(), leases, endedAt };
       writeSync(this.#fd, JSON.stringify(contents).padEnd(fstatSync(this.#fd).size), 0);
     });
   }
 
-  /** Returns no leases unless this is the file that their process has locked. */
-  read(): readonly number[] {
-    const leases = attempt(() => {
-      const { format, file, leases }: Contents = JSON.parse(readFileSync(this.#fd, 'utf8'));
-      return format === 1 && file === this.#identify() ? leases : null;
+  /** Records the end of the file's process, once. Only the file that it has locked has leases. */
+  readEnded(now: number): Ended {
+    const ended = attempt(() => {
+      const { format, file, leases, endedAt }: Contents = JSON.parse(
+        readFileSync(this.#fd, 'utf8'),
+      );
+      if (format !== 1 || file !== this.#identify() || !Array.isArray(leases)) return null;
+      if (endedAt === undefined) this.write(leases, now);
+      return { leases, endedAt: endedAt ?? now };
     });
-    return Array.isArray(leases) ? leases : [];
+    return ended ?? { leases: [], endedAt: 0 };
   }
 
   close({ remove }: { readonly remove: boolean }): void {

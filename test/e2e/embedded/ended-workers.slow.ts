@@ -1,6 +1,7 @@
 import { cpSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { LockedFile } from '../../../lib/server/embed/worker-file.ts';
 import { type EmbeddedNode, startNode } from '../../../streams/index.ts';
 import { PATIENT, planCluster } from '../../integration/machine/embedding.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -158,6 +159,28 @@ test.serial('a node that stops leaves no file of its workers', async (t) => {
   await node.stop();
   t.deepEqual(listFiles(common.data), []);
 });
+
+test.serial(
+  'after its third crash in a row, a service leaves its jobs with their leases',
+  async (t) => {
+    const data = temporaryDirectory(t);
+    const service = await startService(t, { data });
+    await service.kill();
+    const [name = ''] = listFiles(data);
+    // These are two earlier crashes. Their time lies ahead, so that they stay recent on a slow computer.
+    for (const aheadMs of [8000, 9000]) {
+      const file = LockedFile.tryOpen(join(data, '1'), `workers-${aheadMs}`);
+      file?.write([], Date.now() + aheadMs);
+      file?.close({ remove: false });
+    }
+    const node = await start(t, { data });
+    await node.ready;
+    await untilChecked(data);
+    t.like(await readJob(node, service.id), { state: 'running' });
+    t.true(listFiles(data).includes(name));
+    await untilReturned(node, service.id);
+  },
+);
 
 test.serial(
   'a job that kills its service becomes a dead letter, with at most five starts in 10 s',

@@ -8,10 +8,7 @@ import type { Member, NodeId } from '../../../raft/types.ts';
 /** A subscription to one node, with the private topic on which that node sends its backlog. */
 type Source = { readonly endpoint: string; readonly events: EventSource; backlogTopic: string };
 
-/**
- * Backlogs are requested again at this interval, because PUB sockets drop messages and connections
- * break.
- */
+/** Backlogs are requested again at this interval, because PUB sockets drop messages. */
 const RESYNC_INTERVAL_MS = 60_000;
 
 /** Subscribes to the dashboard reports and events of all members. */
@@ -51,11 +48,7 @@ export class ReportCollector {
    */
   requestBacklogs(): void {
     this.#backlogsRequestedAt = performance.now();
-    for (const source of this.#sources.values()) {
-      source.events.unsubscribe([source.backlogTopic]);
-      source.backlogTopic = createBacklogTopic();
-      source.events.subscribe([source.backlogTopic]);
-    }
+    for (const source of this.#sources.values()) requestBacklog(source);
   }
 
   #subscribe(id: NodeId, endpoint: string): void {
@@ -64,13 +57,22 @@ export class ReportCollector {
       endpoint,
       topics: ['page.report', 'page.news', backlogTopic],
       auth: this.#auth,
+      // The node may not notice a brief interruption, and would not send the backlog again.
+      onDisconnected: () => requestBacklog(source),
       onMessage: ([topic, body]) => {
         const decoded = topic && body ? decodeEvent(topic, body) : 'the event has no body';
         if (typeof decoded !== 'string' && decoded.event.node === id) this.#onEvent(decoded);
       },
     });
-    this.#sources.set(id, { endpoint, events, backlogTopic });
+    const source = { endpoint, events, backlogTopic };
+    this.#sources.set(id, source);
   }
+}
+
+function requestBacklog(source: Source): void {
+  source.events.unsubscribe([source.backlogTopic]);
+  source.backlogTopic = createBacklogTopic();
+  source.events.subscribe([source.backlogTopic]);
 }
 
 function createBacklogTopic(): string {

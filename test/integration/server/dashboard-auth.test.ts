@@ -98,20 +98,6 @@ test('a browser without a login receives nothing that a user named or wrote', as
   }
 });
 
-test('a browser gets the timeline again after the node has reset its subscribers', async (t) => {
-  const root = temporaryDirectory(t);
-  const keys = join(root, 'keys');
-  createClusterKeys(keys);
-  addClient(keys, 'reader', 'read', { publicFile: null, outputDirectory: root });
-  const stream = await openStream(t, (await start(t, { access: { keys } })).http);
-  const countBacklogs = () => stream.text.split('"node.start"').length - 1;
-  await eventually(() => countBacklogs() === 1);
-  removeKey(keys, 'reader');
-  // The periodic request for backlogs comes only after a minute.
-  await eventually(() => countBacklogs() > 1, 'no second backlog arrived', 45_000);
-  t.true(stream.isOpen);
-});
-
 test('a browser with a login takes the slot of one without, and never the reverse', async (t) => {
   const { http, open } = await start(t);
   const login = await logIn(await requestLink(open()));

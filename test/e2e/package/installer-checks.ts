@@ -39,7 +39,7 @@ export async function checkWithoutOptional(path: string, tarball: string): Promi
   ).succeeded();
   const failures = [
     runHello(project),
-    run("import('raftmq/testing')"),
+    run("import('raftmq/testing').then((it) => it.testCluster())"),
     ...['start', 'node --id 1', 'doctor data', 'restore backup'].map((it) => project.start(it)),
   ];
   for (const child of failures) {

@@ -44,39 +44,31 @@ export async function downloadBackup(
   context: BackupContext,
 ): Promise<SnapshotMetadata> {
   context.progress.start('waiting for an up-to-date node');
-  const clients = new Map<string, Client>();
+  await using clients = new AsyncDisposableStack();
   const failures = new Map<string, Error>();
-  try {
-    for (const endpoint of new Set(endpoints)) {
-      clients.set(endpoint, connectToNode(endpoint, context));
+  const candidates = new Map(
+    [...new Set(endpoints)].map((endpoint) => {
+      const synced = syncNode(clients.use(connectToNode(endpoint, context)), context);
+      return [endpoint, Promise.allSettled([synced]).then(() => ({ endpoint, synced }))];
+    }),
+  );
+  while (candidates.size > 0) {
+    const { endpoint, synced } = await Promise.race(candidates.values());
+    candidates.delete(endpoint);
+    try {
+      const node = await synced;
+      return await download(node, context).catch((error: unknown) => {
+        // A node that finds its snapshot damaged takes a new one, so a second attempt can succeed.
+        if (hasCode(error, 'COMPACTED')) return download(node, context);
+        throw error;
+      });
+    } catch (error) {
+      // Any other error is a local failure or a bug, as opposed to a failure of this node.
+      if (!(error instanceof RaftmqError || error instanceof TransportError)) throw error;
+      failures.set(endpoint, error);
     }
-    const candidates = new Map(
-      [...clients].map(([endpoint, client]) => {
-        const synced = syncNode(client, context);
-        const settled = Promise.allSettled([synced]).then(() => ({ endpoint, synced }));
-        return [endpoint, settled];
-      }),
-    );
-    while (candidates.size > 0) {
-      const { endpoint, synced } = await Promise.race(candidates.values());
-      candidates.delete(endpoint);
-      try {
-        const node = await synced;
-        return await download(node, context).catch((error: unknown) => {
-          // A node that finds its snapshot damaged takes a new one, so a second attempt can succeed.
-          if (hasCode(error, 'COMPACTED')) return download(node, context);
-          throw error;
-        });
-      } catch (error) {
-        // Any other error is a local failure or a bug, as opposed to a failure of this node.
-        if (!(error instanceof RaftmqError || error instanceof TransportError)) throw error;
-        failures.set(endpoint, error);
-      }
-    }
-    throw new DownloadError(failures);
-  } finally {
-    await Promise.all([...clients.values()].map((client) => client.close()));
   }
+  throw new DownloadError(failures);
 }
 
 async function syncNode(client: Client, { timeoutMs }: BackupContext): Promise<CurrentNode> {
@@ -140,13 +132,9 @@ async function openSnapshot(client: Client, timeoutMs: number): Promise<Result> 
       await client.status({ timeoutMs, signal });
     }
   };
-  try {
-    const options = { timeoutMs: SNAPSHOT_TIMEOUT_MS, signal };
-    const opened = client.request('snapshot', { backup: 'open' }, options);
-    return await Promise.race([opened, pollUntilFailure()]);
-  } finally {
-    controller.abort();
-  }
+  const options = { timeoutMs: SNAPSHOT_TIMEOUT_MS, signal };
+  const opened = client.request('snapshot', { backup: 'open' }, options);
+  return await Promise.race([opened, pollUntilFailure()]).finally(() => controller.abort());
 }
 
 /** Yields the parts of a file in order, with as many reads in flight as the link delivers in time. */

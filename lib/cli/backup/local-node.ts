@@ -150,10 +150,9 @@ async function findEndpoint(
   context: BackupContext,
   problems: string[],
 ): Promise<string | null> {
-  const clients = [...new Set(endpoints)].map((endpoint) => {
-    return { endpoint, client: connectToNode(endpoint, context) };
-  });
-  const attempts = clients.map(async ({ endpoint, client }) => {
+  await using clients = new AsyncDisposableStack();
+  const attempts = [...new Set(endpoints)].map(async (endpoint) => {
+    const client = clients.use(connectToNode(endpoint, context));
     const status = await client.status({ timeoutMs: context.timeoutMs });
     if (status.node === node && status.cluster === cluster) return endpoint;
     const owner = `node ${status.node} of cluster ${JSON.stringify(status.cluster)}`;
@@ -167,7 +166,5 @@ async function findEndpoint(
       problems.push(error.message);
     }
     return null;
-  } finally {
-    await Promise.all(clients.map(({ client }) => client.close()));
   }
 }

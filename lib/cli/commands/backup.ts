@@ -1,3 +1,4 @@
+import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
 import { listOwnOrStoredNodes } from '../../storage/data-dir/nodes.ts';
 import type { SnapshotMetadata } from '../../storage/snapshot/format.ts';
@@ -7,6 +8,7 @@ import { verifyBackup } from '../../tools/backup/restore.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { isInWorkingTree } from '../../util/git-ignore.ts';
 import { DownloadError, downloadBackup } from '../backup/download.ts';
+import { STOP_SIGNALS, withBackup } from '../backup/input.ts';
 import { backUpLocalNode } from '../backup/local-node.ts';
 import type { BackupContext } from '../backup/node-client.ts';
 import {
@@ -28,7 +30,6 @@ import { printLine, warn } from '../terminal.ts';
 type Args = ParsedArgs<typeof BACKUP>;
 
 const TIMEOUT_MS_DEFAULT = 10_000;
-const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /**
  * `raftmq backup`: writes a file with every write that was acknowledged before the command started,
@@ -38,8 +39,10 @@ export async function run(args: Args): Promise<number> {
   const { out, verify, timeout: timeoutMs = TIMEOUT_MS_DEFAULT } = args.options;
   if (verify !== undefined) {
     if (args.positionals.length > 0) throwConfigError('--verify checks one file; omit DIR/N');
-    const metadata = await withProgress((progress) => verifyBackup(verify, progress));
-    printLine(formatResult(args, verify, metadata));
+    await withBackup(verify, async (backup) => {
+      await withProgress((progress) => verifyBackup(backup, progress));
+      printLine(formatResult(args, verify, backup.metadata));
+    });
     return 0;
   }
   if (out === undefined) throwConfigError('--out is required; specify the backup file to create');
@@ -69,7 +72,7 @@ async function copyToStdout(file: BackupFile): Promise<void> {
     warn(`raftmq: cannot write the backup to standard output: ${message}; the copy is incomplete`);
     process.exit(1);
   });
-  for await (const chunk of file.read()) {
+  for await (const chunk of createReadStream(file.workPath)) {
     await new Promise<void>((done) => process.stdout.write(chunk, (error) => error || done()));
   }
 }
@@ -90,9 +93,8 @@ function parseDirectory(args: Args): string | null {
   const usesData = data !== undefined && (isAsIs || isDirectoryTheSource(args, data));
   const path = args.positionals[0] ?? (usesData ? data : undefined);
   if (path !== undefined) return findNodeDirectory(path, 'specify a single node, such as data/1');
-  return isAsIs
-    ? throwConfigError('--as-is requires the directory of a node, such as data/1')
-    : null;
+  if (isAsIs) throwConfigError('--as-is requires the directory of a node, such as data/1');
+  return null;
 }
 
 /**

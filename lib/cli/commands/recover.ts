@@ -53,15 +53,9 @@ export async function run(args: ParsedArgs<typeof RECOVER>): Promise<number> {
     return 0;
   }
   const limits = computeDatabaseLimits(config);
+  const warn = hasWarned ? () => {} : printWarning;
   const snapshot = await withProgress((progress) =>
-    forceNewCluster(
-      source,
-      config.data,
-      plan,
-      limits,
-      progress,
-      hasWarned ? () => {} : printWarning,
-    ),
+    forceNewCluster(source, config.data, plan, limits, progress, warn),
   );
   printLine(`Recovered: ${target} starts at entry ${snapshot.index}, rev ${snapshot.rev}.`);
   if (plan.isEmbedded) printLine(describeStart(args, config, plan, [source.node]));

@@ -1,9 +1,10 @@
 import { join } from 'node:path';
 import { isOnOneHost, listVoters } from '../../tools/backup/embedded-cluster.ts';
-import { openBackup, restoreNodes } from '../../tools/backup/restore.ts';
+import { restoreNodes } from '../../tools/backup/restore.ts';
 import { checkNoOtherNodes } from '../../tools/backup/restore-directories.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { checkPlatform } from '../../util/platform.ts';
+import { withBackup } from '../backup/input.ts';
 import {
   type ClusterPlan,
   describeStart,
@@ -23,24 +24,26 @@ export async function run(args: ParsedArgs<typeof RESTORE>): Promise<number> {
   const { in: option, id, json } = args.options;
   const [file, other] = [option ?? [], args.positionals].flat();
   if (!file || other) throwConfigError('specify one backup file; usage: raftmq restore FILE');
-  const { cluster: oldName, snapshot } = (await openBackup(file)).metadata;
-  const { configuration, checksum, index, term, rev } = snapshot;
-  const old = { cluster: oldName, configuration, members: listVoters(configuration) };
-  const plan = planCluster(args, config, old);
-  const nodeIds = selectNodes(plan, id);
-  if (plan.isEmbedded) checkNoOtherNodes(config.data, nodeIds, checksum);
-  await withProgress((progress) =>
-    restoreNodes(file, config.data, nodeIds, plan, progress, printWarning),
-  );
-  const { cluster } = plan;
-  for (const node of nodeIds) {
-    const result = { directory: join(config.data, `${node}`), node, cluster, index, term, rev };
-    const text =
-      `${result.directory}: restored node ${node} of cluster ${JSON.stringify(cluster)} ` +
-      `at entry ${index} of term ${term}, rev ${rev}`;
-    printLine(json ? JSON.stringify(result) : text);
-  }
-  if (!json) printLine(describeStart(args, config, plan, nodeIds));
+  await withBackup(file, async (backup) => {
+    const { cluster: oldName, snapshot } = backup.metadata;
+    const { configuration, checksum, index, term, rev } = snapshot;
+    const old = { cluster: oldName, configuration, members: listVoters(configuration) };
+    const plan = planCluster(args, config, old);
+    const nodeIds = selectNodes(plan, id);
+    if (plan.isEmbedded) checkNoOtherNodes(config.data, nodeIds, checksum);
+    await withProgress((progress) =>
+      restoreNodes(backup, config.data, nodeIds, plan, progress, printWarning),
+    );
+    const { cluster } = plan;
+    for (const node of nodeIds) {
+      const result = { directory: join(config.data, `${node}`), node, cluster, index, term, rev };
+      const text =
+        `${result.directory}: restored node ${node} of cluster ${JSON.stringify(cluster)} ` +
+        `at entry ${index} of term ${term}, rev ${rev}`;
+      printLine(json ? JSON.stringify(result) : text);
+    }
+    if (!json) printLine(describeStart(args, config, plan, nodeIds));
+  });
   return 0;
 }
 

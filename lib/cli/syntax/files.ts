@@ -49,7 +49,7 @@ export const BACKUP = {
   summary: 'back up a running cluster, or the node in a directory, to the file that --out names',
   options: {
     out: ['FILE', 'the backup file to create; it must not exist; - is standard output'],
-    verify: ['FILE', 'verify the checksums of this backup file instead of creating one'],
+    verify: ['FILE', 'verify this backup file instead of creating one; - is standard input'],
     'as-is': [
       null,
       'copy the latest existing snapshot in DIR/N, even if it lacks acknowledged writes',
@@ -69,7 +69,7 @@ export const RESTORE = {
   arguments: '[FILE]',
   summary: 'create the data directories of a new cluster from a backup',
   options: {
-    in: ['FILE', 'the backup file to restore, instead of the argument'],
+    in: ['FILE', 'the backup file to restore, instead of the argument; - is standard input'],
     id: ['N', 'restore only this node (default: all nodes)'],
     json: jsonOption('each directory'),
   },

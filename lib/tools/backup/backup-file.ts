@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import {
-  createReadStream,
+  createWriteStream,
   existsSync,
+  globSync,
   linkSync,
   lstatSync,
   mkdtempSync,
-  readdirSync,
   renameSync,
   rmSync,
   statfsSync,
@@ -14,6 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { acquireLock, LOCK_FILE, lockHolder, releaseLock } from '../../storage/data-dir/lock.ts';
 import {
   realDisk,
@@ -29,7 +30,6 @@ import { StorageError } from '../../util/errors.ts';
 import { hideDirectory } from '../../util/git-ignore.ts';
 
 const WORK_PREFIX = '.raftmq-backup-';
-const WORK_PATTERN = /^\.raftmq-backup-[0-9A-Za-z]{6}$/;
 const SNAPSHOT_NAME = 'snapshot';
 /** A work directory that was never locked counts as abandoned at this age. */
 const UNLOCKED_MS_MAX = 60_000;
@@ -51,12 +51,7 @@ export class BackupFile implements Disposable {
     try {
       this.workDirectory = mkdtempSync(join(dirname(path), WORK_PREFIX));
     } catch (error) {
-      const failure = storageError('create', path, error);
-      if (!isTemporary) throw failure;
-      const message =
-        `cannot create a temporary file for the backup in ${dirname(path)}: ` +
-        `${(error as Error).message}; set TMPDIR to a writable directory with room for the backup`;
-      throw new StorageError(failure.code, message, { cause: error });
+      throw isTemporary ? temporaryFileError(error) : storageError('create', path, error);
     }
   }
 
@@ -81,6 +76,11 @@ export class BackupFile implements Disposable {
     return file;
   }
 
+  /** The path of the data until `publish`. */
+  get workPath(): string {
+    return join(this.workDirectory, SNAPSHOT_NAME);
+  }
+
   /** Fails before anything is written if the disk cannot hold `bytes`. */
   checkSpace(bytes: number): void {
     const { bavail, bfree, frsize, blocks } = statfsSync(this.workDirectory);
@@ -100,20 +100,21 @@ export class BackupFile implements Disposable {
     return writeSnapshot(realDisk(this.workDirectory), SNAPSHOT_NAME, source);
   }
 
-  /** Reads the data of a backup that is sent elsewhere instead of being published. */
-  read(): Readable {
-    return createReadStream(join(this.workDirectory, SNAPSHOT_NAME));
+  /** Copies a stream into a temporary file, without checking it. */
+  async receive(input: Readable): Promise<void> {
+    await pipeline(input, createWriteStream(this.workPath)).catch((error: unknown) => {
+      throw temporaryFileError(error);
+    });
   }
 
   /** Gives the file its name. A link, unlike a rename, fails if the name was taken meanwhile. */
   async publish(): Promise<void> {
-    const written = join(this.workDirectory, SNAPSHOT_NAME);
     try {
-      linkSync(written, this.#path);
+      linkSync(this.workPath, this.#path);
     } catch {
       checkNotExists(this.#path);
       // The file system has no hard links.
-      withStorageErrorSync('create', this.#path, () => renameSync(written, this.#path));
+      withStorageErrorSync('create', this.#path, () => renameSync(this.workPath, this.#path));
     }
     await syncDirectory(dirname(this.#path));
   }
@@ -125,6 +126,13 @@ export class BackupFile implements Disposable {
   }
 }
 
+function temporaryFileError(cause: unknown): StorageError {
+  const message =
+    `cannot create a temporary file for the backup in ${tmpdir()}: ` +
+    `${(cause as Error).message}; set TMPDIR to a writable directory with room for the backup`;
+  return new StorageError(storageError('create', tmpdir(), cause).code, message, { cause });
+}
+
 function checkNotExists(path: string): void {
   // If the path is unusable, creating the file reports that.
   if (attempt(() => lstatSync(path)) === null) return;
@@ -133,8 +141,7 @@ function checkNotExists(path: string): void {
 
 /** Frees the space of runs that were killed. Failures are ignored, since this is only a cleanup. */
 function removeAbandonedWork(parent: string): void {
-  const names = attempt(() => readdirSync(parent)) ?? [];
-  for (const name of names.filter((it) => WORK_PATTERN.test(it))) {
+  for (const name of globSync(`${WORK_PREFIX}${'[0-9A-Za-z]'.repeat(6)}`, { cwd: parent })) {
     const path = join(parent, name);
     // The directory may belong to another user, or another run may have just removed it.
     attempt(() => isAbandoned(path) && rmSync(path, { recursive: true }));

@@ -1,6 +1,7 @@
 import {
   closeSync,
   existsSync,
+  globSync,
   mkdirSync,
   openSync,
   readdirSync,
@@ -54,10 +55,10 @@ export async function fillDirectories<T extends { readonly origin: number }>(
   const roots = directories.map((directory) => resolve(directory));
   for (const root of roots) checkRestorable(root);
   const undo = await markDirectories(roots);
-  const locks: number[] = [];
+  using locks = new DisposableStack();
   let isOwner = false;
   try {
-    for (const root of roots) locks.push(await acquireLock(root));
+    for (const root of roots) locks.adopt(await acquireLock(root), releaseLock);
     // A node or another restore may have used a directory before this process locked it.
     for (const root of roots) checkRestorable(root);
     isOwner = true;
@@ -75,8 +76,6 @@ export async function fillDirectories<T extends { readonly origin: number }>(
       undo();
     }
     throw error;
-  } finally {
-    for (const lock of locks) releaseLock(lock);
   }
 }
 
@@ -120,17 +119,11 @@ export function checkNoOtherNodes(
 
 /** Returns the size of the files of an interrupted run, which the next one removes first. */
 export function measureLeftovers(root: string): number {
-  return hasRestoreMarker(root) ? measureFiles(root, CONTENTS) : 0;
-}
-
-function measureFiles(directory: string, names: readonly string[]): number {
-  return names.reduce((sum, name) => {
-    const path = join(directory, name);
-    const stats = statSync(path, { throwIfNoEntry: false });
-    return (
-      sum + (stats?.isDirectory() ? measureFiles(path, listExisting(path)) : (stats?.size ?? 0))
-    );
-  }, 0);
+  if (!hasRestoreMarker(root)) return 0;
+  const files = globSync(`{${CONTENTS}}{,/**}`, { cwd: root }).map((it) =>
+    statSync(join(root, it)),
+  );
+  return files.reduce((sum, stats) => sum + (stats.isFile() ? stats.size : 0), 0);
 }
 
 function checkNotInUse(root: string): void {

@@ -7,9 +7,9 @@ import {
   createIncarnation,
   IdentityFile,
   nodePaths,
-  readIdentity,
 } from '../../storage/data-dir/data-directory.ts';
 import { checkVersionSupported, ensureIdentity } from '../../storage/data-dir/identity.ts';
+import { listStoredNodes } from '../../storage/data-dir/nodes.ts';
 import { createDirectories } from '../../storage/data-dir/prepare.ts';
 import { hasRestoreMarker } from '../../storage/data-dir/restore-marker.ts';
 import { withFile } from '../../storage/fs/files.ts';
@@ -24,7 +24,7 @@ import {
   type SnapshotSource,
   writeSnapshot,
 } from '../../storage/snapshot/content.ts';
-import { readMetadata, type SnapshotMetadata } from '../../storage/snapshot/format.ts';
+import { readMetadata } from '../../storage/snapshot/format.ts';
 import { StorageError } from '../../util/errors.ts';
 import { countWrites, type Progress } from '../progress.ts';
 import {
@@ -47,41 +47,35 @@ import {
 /**
  * Creates the data directories of several nodes from a backup: either all of them or none. The
  * backup is stored as a received snapshot, which each node installs when it starts.
- *
- * @returns the snapshot in the backup.
  */
 export async function restoreNodes(
-  file: string,
+  backup: SnapshotFile,
   data: string,
   nodes: readonly NodeId[],
   newCluster: NewCluster,
   progress: Progress,
   warn: Warn,
-): Promise<Snapshot> {
-  const path = resolve(file);
-  const backup = await openBackup(path);
+): Promise<void> {
   const { cluster: oldName, snapshot } = backup.metadata;
-  checkNewClusterName(path, oldName, snapshot.configuration, newCluster);
+  checkNewClusterName(backup.path, oldName, snapshot.configuration, newCluster);
   const version = enabledVersion(snapshot.configuration);
-  checkVersionSupported(path, version, newCluster.maxSupportedVersion);
+  checkVersionSupported(backup.path, version, newCluster.maxSupportedVersion);
   // A restore enables a cluster version without asking any member, so nodes that were restored at
   // different versions begin with different states.
   const origin = (snapshot.checksum ^ (newCluster.maxSupportedVersion ?? NEWEST_VERSION)) >>> 0;
   const targets = nodes.map((node) => ({ node, root: join(data, `${node}`) }));
+  const restored = listStoredNodes(data).filter(
+    ({ path, identity }) => identity.cluster === newCluster.cluster && !hasRestoreMarker(path),
+  );
   // A run that was killed while it removed the markers has completed some of the directories.
   const isResuming = targets.some(({ root }) => hasRestoreMarker(root));
-  const remaining: typeof targets = [];
-  for (const target of targets) {
-    const identity = isResuming ? await readIdentity(target.root).catch(() => null) : null;
-    const isComplete =
-      identity?.origin === origin &&
-      identity.cluster === newCluster.cluster &&
-      identity.node === target.node;
-    if (!isComplete) remaining.push(target);
-  }
+  const complete = restored.filter(({ identity }) => isResuming && identity.origin === origin);
+  const remaining = targets.filter(
+    ({ node }) => !complete.some(({ id, identity }) => id === node && identity.node === node),
+  );
   const roots = remaining.map(({ root }) => root);
   for (const root of roots) checkRestorable(resolve(root));
-  const disk = findSmallestDisk(roots, await findRestored(data, newCluster));
+  const disk = findSmallestDisk(roots, restored);
   const { source, bytes } = await fitToDisk(backup, newCluster, disk, warn);
   checkFences(snapshot.rev, warn);
   await fillDirectories(roots, async () => {
@@ -91,21 +85,6 @@ export async function restoreNodes(
     }
     return { origin };
   });
-  return snapshot;
-}
-
-/** Returns the directories in `data` of the members that earlier runs have completed. */
-async function findRestored(
-  data: string,
-  { cluster, members }: NewCluster,
-): Promise<readonly string[]> {
-  const roots: string[] = [];
-  for (const { id } of members) {
-    const root = join(data, `${id}`);
-    const identity = await readIdentity(root).catch(() => null);
-    if (identity?.cluster === cluster) roots.push(root);
-  }
-  return roots;
 }
 
 /**
@@ -149,13 +128,11 @@ export async function openBackup(file: string): Promise<SnapshotFile> {
   throw new StorageError('CORRUPT', `${path} is not a valid backup: ${metadata}; ${remedy}`);
 }
 
-/** @throws {StorageError} if the file is not a backup, or any part of it fails its checksum. */
-export async function verifyBackup(file: string, progress: Progress): Promise<SnapshotMetadata> {
-  const backup = await openBackup(file);
+/** @throws {StorageError} if any part of the backup fails its checksum. */
+export async function verifyBackup(backup: SnapshotFile, progress: Progress): Promise<void> {
   const { metadata } = backup;
   progress.start('verifying the backup', metadata.snapshot.bytes);
   await countWrites(backup.source(metadata), progress)(async () => {});
-  return metadata;
 }
 
 /**

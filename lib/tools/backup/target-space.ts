@@ -34,7 +34,7 @@ export type TargetDisk = {
  */
 export function findSmallestDisk(
   roots: readonly string[],
-  neighbors: readonly string[] = [],
+  neighbors: readonly { readonly path: string }[] = [],
 ): TargetDisk {
   const byDevice = new Map<number, TargetDisk>();
   for (const root of roots) {
@@ -44,7 +44,7 @@ export function findSmallestDisk(
     const disk = byDevice.get(dev) ?? { root, free: new Volume(existing).freeBytes, nodes: 0 };
     byDevice.set(dev, { ...disk, free: disk.free + measureLeftovers(root), nodes: disk.nodes + 1 });
   }
-  for (const path of neighbors) {
+  for (const { path } of neighbors) {
     const { dev } = statSync(path);
     const disk = byDevice.get(dev);
     if (!disk) continue;

@@ -20,7 +20,7 @@ const skipsDecoder =
   !ENDS_WITH_READER.has(name) && name !== 'client' && !(NO_DECODER in process.env);
 if (skipsDecoder) process.env[NO_DECODER] = 'true';
 // A static import would be loaded before the calls above.
-const { runCommand } = await import('./run-command.ts');
+const { exitNow, runCommand } = await import('./run-command.ts');
 if (skipsDecoder) delete process.env[NO_DECODER];
 
 let exitCode: number | undefined;
@@ -28,10 +28,10 @@ process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
   if (code === 'EPIPE' && !ENDS_WITH_READER.has(name)) return;
   if (code !== 'EPIPE')
     process.stderr.write(`raftmq: cannot write to standard output: ${message}\n`);
-  process.exit(exitCode ?? (code === 'EPIPE' ? 0 : 1));
+  exitNow(exitCode ?? (code === 'EPIPE' ? 0 : 1));
 });
 // A failure to write diagnostics is not a reason to exit.
 process.stderr.on('error', () => {});
 exitCode = await runCommand(process.argv.slice(2));
 // Exit explicitly, because handles left open by a forced shutdown would keep the process alive.
-process.stdout.write('', () => process.exit(exitCode));
+process.stdout.write('', () => exitNow(exitCode));

@@ -2,6 +2,7 @@ import { fork } from 'node:child_process';
 import { type EventEmitter, once } from 'node:events';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
+import { exitNow } from '../util/exit.ts';
 import { clearStatusLine } from './terminal.ts';
 
 /**
@@ -85,7 +86,7 @@ export function listenForStop(
 export function onStopSignal(stop: () => void): void {
   const signals = listenForStop(process, Infinity);
   void signals.stopRequested.then(stop);
-  void signals.exitForced.then(() => process.exit(1));
+  void signals.exitForced.then(() => exitNow(1));
 }
 
 export type NodeProcess = {

@@ -7,6 +7,8 @@ import { printError, toErrorReport } from './errors.ts';
 import { addOptions, CommandLine, createCommand, readArgs } from './parser.ts';
 import { warn } from './terminal.ts';
 
+export { exitNow } from '../util/exit.ts';
+
 /**
  * Runs a `raftmq` command line.
  *

@@ -1,9 +1,10 @@
 import { setTimeout } from 'node:timers/promises';
 import { isAddress, isLoopback, isWildcard } from '../util/endpoint.ts';
 import { TransportError } from '../util/errors.ts';
-import { lookUpAddresses } from '../util/hosts.ts';
+import { describeDnsServer, lookUpAddresses } from '../util/hosts.ts';
 import { type Logger, rateLimited } from '../util/logger.ts';
-import { ListenError, type NamedEndpoint } from './listen-error.ts';
+import { ListenError } from './listen-error.ts';
+import type { NodeEndpoints } from './network.ts';
 
 /** An orchestrator may publish the name of a node only after the node has started. */
 const BIND_TIMEOUT_MS = 90_000;
@@ -53,25 +54,19 @@ async function describeTransientError(
     return `${host} resolves to ${(await lookUp(host))[0]}, which is not a local address; ${remedy}, or set listen.host if the address is forwarded to this host`;
   } catch (error) {
     const { code: lookupCode } = error as NodeJS.ErrnoException;
-    return `cannot resolve the host name ${host} (${lookupCode}); ${remedy}`;
+    return `cannot resolve the host name ${host} (${lookupCode}) with ${describeDnsServer()}; ${remedy}`;
   }
 }
 
-/** libzmq reports a host name that it cannot resolve as ENODEV. */
+/** libzmq reports some addresses that are not local as ENODEV. */
 const NAME_ERROR_CODES = ['ENODEV', 'EADDRNOTAVAIL', 'ENOTFOUND', 'EAI_AGAIN'];
 
 /**
  * Warns if a host name resolves to loopback, as Debian's `127.0.1.1` in /etc/hosts does, because other
  * hosts then cannot connect.
  */
-export async function warnAboutEndpoints(
-  endpoints: readonly NamedEndpoint[],
-  logger: Logger,
-): Promise<void> {
-  for (const host of new Set(endpoints.map(({ endpoint }) => new URL(endpoint).hostname))) {
-    if (isAddress(host) || isWildcard(host) || isLoopback(host)) continue;
-    // The name resolved for the bind a moment ago. If it no longer does, skip the check.
-    const [address] = await lookUpAddresses(host).catch(() => []);
-    if (address && isLoopback(address)) logger.warn('listen.loopback', { host, address });
+export function warnAboutLoopback({ addresses }: NodeEndpoints, logger: Logger): void {
+  for (const [host, address] of addresses ?? []) {
+    if (isLoopback(address) && !isLoopback(host)) logger.warn('listen.loopback', { host, address });
   }
 }

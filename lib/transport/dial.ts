@@ -71,8 +71,7 @@ export class Dial<S extends Dealer | Request | Subscriber> {
   up = false;
   /** Null while no socket is open, for example when file descriptors are exhausted. */
   socket: S | null = null;
-  /** The reason why the last attempt to open a socket failed, or null. */
-  openError: string | null = null;
+  #openError: string | null = null;
   readonly #options: DialOptions<S>;
   /** Resolves when ZeroMQ's I/O thread has released every socket opened so far. */
   #released: Promise<void> = Promise.resolve();
@@ -94,6 +93,11 @@ export class Dial<S extends Dealer | Request | Subscriber> {
 
   /** Sends a message over a DEALER socket, which exists while the connection is up. */
   readonly send = (frames: Uint8Array[]): Promise<void> => (this.socket as Dealer).send(frames);
+
+  /** The reason why no socket has been dialed, or null. */
+  get openError(): string | null {
+    return this.socket ? this.#options.hosts.explainWait(this.socket) : this.#openError;
+  }
 
   /** Disconnects, reports the connection as down, and dials again with a new socket. */
   redial(afterMs = 0): void {
@@ -121,7 +125,7 @@ export class Dial<S extends Dealer | Request | Subscriber> {
   async #followHostName(): Promise<void> {
     const { socket } = this;
     const { hosts, endpoint } = this.#options;
-    const address = socket && (await hosts.findNewAddress(socket, endpoint));
+    const address = socket && (await hosts.findNewAddress(socket));
     if (address === null || socket !== this.socket) return;
     // DNS caches can return an outdated address, which must not replace a working connection.
     if (this.up && !(await acceptsConnections(address, Number(new URL(endpoint).port)))) return;
@@ -157,11 +161,11 @@ export class Dial<S extends Dealer | Request | Subscriber> {
       ]).then(() => {});
       hosts.connect(created, endpoint);
       this.socket = created;
-      this.openError = null;
+      this.#openError = null;
     } catch (error) {
       socket?.close();
       const { code, message } = error as NodeJS.ErrnoException;
-      this.openError = `cannot open a socket: ${message}`;
+      this.#openError = `cannot open a socket: ${message}`;
       // EMFILE is not a bug, and other files may be closed soon.
       if (code !== 'EMFILE') onError(error);
       this.redial(REOPEN_DELAY_MS);
@@ -221,7 +225,7 @@ export class Dial<S extends Dealer | Request | Subscriber> {
 
   /** Makes later sockets prefer another address of the host name, if it has several. */
   #reportFailedAddress(): void {
-    if (this.socket) void this.#options.hosts.hasMoved(this.socket, this.#options.endpoint);
+    if (this.socket) void this.#options.hosts.hasMoved(this.socket);
   }
 
   #setState(up: boolean): void {
@@ -233,8 +237,7 @@ export class Dial<S extends Dealer | Request | Subscriber> {
   /** Reconnects if the host name now resolves to a different address. */
   async #redialIfHostMoved(): Promise<void> {
     const { socket } = this;
-    const { hosts, endpoint } = this.#options;
-    const hasMoved = socket !== null && (await hosts.hasMoved(socket, endpoint));
+    const hasMoved = socket !== null && (await this.#options.hosts.hasMoved(socket));
     if (hasMoved && socket === this.socket && !this.up) this.redial();
   }
 

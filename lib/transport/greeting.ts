@@ -1,4 +1,4 @@
-import { connect } from 'node:net';
+import { connect, isIP } from 'node:net';
 import { parseEndpoint } from '../util/endpoint.ts';
 import { monotonicNow } from '../util/real-timers.ts';
 
@@ -57,10 +57,11 @@ export async function exchangeGreetings(
   if (typeof parsed === 'string') return { received: '', errorCode: '' };
   const { host, port } = parsed;
   const socket = connect({ host, port, autoSelectFamily: true });
-  let hasConnectTimedOut = false;
+  let timeoutCode = isIP(host) ? 'ETIMEDOUT' : 'EAI_AGAIN';
+  socket.on('lookup', () => (timeoutCode = 'ETIMEDOUT'));
   socket.setEncoding('latin1').setTimeout(PROBE_TIMEOUT_MS, () => {
-    hasConnectTimedOut = socket.connecting;
-    socket.destroy();
+    const syscall = socket.connecting ? 'connect' : 'read';
+    socket.destroy(Object.assign(new Error('timed out'), { syscall, code: timeoutCode }));
   });
   socket.write(ZMTP_GREETING.subarray(0, MECHANISM_FIELD.from));
   let received = '';
@@ -75,7 +76,6 @@ export async function exchangeGreetings(
     }
     return { received, errorCode: '' };
   } catch (reason) {
-    if (hasConnectTimedOut) return { received, errorCode: 'ETIMEDOUT' };
     // A name with several addresses fails with one error for each of them.
     const errors: NodeJS.ErrnoException[] =
       reason instanceof AggregateError ? reason.errors : [reason];

@@ -25,7 +25,7 @@ function describeBindError(
         `with lsof -i ${/:\d+/.exec(endpoint)}), or give this node another port below 32768`
       );
     case 'EADDRNOTAVAIL':
-    case 'ENODEV': // libzmq reports this for an unresolvable name, and for unavailable IPv6.
+    case 'ENODEV': // libzmq reports this for unavailable IPv6.
       return 'the address is not local; use an address of this host, or start the node on the host that has it. Behind NAT or a published port, set listen.host to a local address such as 0.0.0.0';
     case 'EACCES':
       return 'permission denied; give this node a port above 1023';

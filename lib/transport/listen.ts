@@ -1,15 +1,19 @@
 import type { Context, EventOfType, Observer, Socket } from 'zeromq';
-import { applyListenHost, isAddress, validateEndpoint } from '../util/endpoint.ts';
+import { applyListenHost, replaceHost, validateEndpoint } from '../util/endpoint.ts';
 import { TransportError } from '../util/errors.ts';
+import { describeDnsServer, lookUpAddresses, parseHostName } from '../util/hosts.ts';
+import type { Logger } from '../util/logger.ts';
 import { retryOnEintr } from '../util/retry-eintr.ts';
 import type { AuthFailureReason } from './auth-metrics.ts';
 import type { Authenticator } from './authenticator.ts';
 import { createSocket, type SocketType } from './create-socket.ts';
 import { ListenError, type NamedEndpoint } from './listen-error.ts';
 import type { NodeEndpoints } from './network.ts';
-import type { Port } from './ports.ts';
+import { PORTS, type Port } from './ports.ts';
 import { receiveMessages } from './receive.ts';
 import { LISTENER_OPTIONS } from './sockets.ts';
+
+const SLOW_LOOKUP_MS = 2000;
 
 export function namedEndpoint<P extends Port>(
   node: Pick<NodeEndpoints, 'id' | P>,
@@ -72,7 +76,11 @@ export function listenAt<S extends Socket>(
     ...curveOptions,
   });
   try {
-    bind(socket, address.endpoint);
+    const hostname = parseHostName(address.endpoint) ?? '';
+    const endpoint = replaceHost(address.endpoint, self.addresses?.get(hostname) ?? '');
+    socket.ipv6 = isIpv6(endpoint) || hostname === '*';
+    // Every other call would throw EBUSY while an asynchronous `bind` is pending.
+    socket.bindSync(endpoint);
     const eventsEnded = authenticator?.serverKeyPair
       ? reportFailedHandshakes(socket, port, authenticator)
       : undefined;
@@ -83,21 +91,27 @@ export function listenAt<S extends Socket>(
   }
 }
 
-/**
- * Binds synchronously, because every other call throws EBUSY while `bind` is pending. A host name
- * is bound with IPv6 only if it has no IPv4 address, and `*` covers both families.
- */
-function bind(socket: Socket, endpoint: string): void {
-  const { hostname } = new URL(endpoint);
-  socket.ipv6 = isIpv6(endpoint) || hostname === '*';
-  try {
-    socket.bindSync(endpoint);
-  } catch (error) {
-    const isUnresolved = (error as NodeJS.ErrnoException).code === 'ENODEV' && !isAddress(hostname);
-    if (!isUnresolved) throw error;
-    socket.ipv6 = !socket.ipv6;
-    socket.bindSync(endpoint);
+/** Resolves the host names that a node binds. ZeroMQ would block the thread until DNS answers. */
+export async function resolveListeners(
+  self: NodeEndpoints,
+  logger: Logger,
+): Promise<NodeEndpoints> {
+  const addresses = new Map<string, string>();
+  for (const port of PORTS) {
+    const address = toBindAddress(namedEndpoint(self, port), self.listenHost);
+    const name = parseHostName(address.endpoint);
+    if (!name || name === '*' || addresses.has(name)) continue;
+    const fields = {
+      endpoint: address.endpoint,
+      reason: `${describeDnsServer()} is slow or silent`,
+    };
+    const timer = setTimeout(() => logger.warn('listen.waiting', fields), SLOW_LOOKUP_MS);
+    const [first = ''] = await lookUpAddresses(name)
+      .catch((cause: unknown) => Promise.reject(new ListenError(address, cause)))
+      .finally(() => clearTimeout(timer));
+    addresses.set(name, first);
   }
+  return { ...self, addresses };
 }
 
 /** Maps libzmq's handshake error codes to failure reasons. Any other code means `protocol`. */

@@ -115,6 +115,8 @@ export type NodeEndpoints = PeerEndpoints & {
   readonly client: string;
   /** The host to bind (`listen.host`). If it is empty, the node binds each endpoint's own host. */
   readonly listenHost?: string;
+  /** The address to bind for each host name. */
+  readonly addresses?: ReadonlyMap<string, string>;
 };
 
 /** The return address of a client message. */

@@ -4,11 +4,11 @@ import { scanMap } from '../protocol/msgpack/scan.ts';
 import { MESSAGE_DEPTH_MAX, valueEnd } from '../protocol/msgpack/walk.ts';
 import type { Logger } from '../util/logger.ts';
 import { Authenticator, type AuthOptions, type Principal } from './authenticator.ts';
-import { bindWithRetry, warnAboutEndpoints } from './bind-retry.ts';
+import { bindWithRetry, warnAboutLoopback } from './bind-retry.ts';
 import { ConnectionGate, readLowFileLimit } from './connection-gate.ts';
 import { EventPort } from './event-port.ts';
 import { scheduleInBatches } from './io-scheduling.ts';
-import { listenAt, namedEndpoint, toBindAddress } from './listen.ts';
+import { listenAt, resolveListeners } from './listen.ts';
 import type {
   ClientMessage,
   ClientPort,
@@ -21,7 +21,6 @@ import type {
   ServiceThreadNetwork,
 } from './network.ts';
 import { PeerLinks } from './peer-links.ts';
-import { PORTS } from './ports.ts';
 import { addPrivateClients } from './private/client-port.ts';
 import { addPrivateSubscriber } from './private/event-port.ts';
 import { type LinkEnds, Pipe } from './private/pipe.ts';
@@ -67,7 +66,7 @@ type OpenAttempt = NetworkOptions & {
  * open.
  */
 export function openNetwork(options: NetworkOptions): Promise<Network & KeyringTarget> {
-  return openAndWarn(options, (attempt) => {
+  return open(options, (attempt) => {
     const context = createContext(attempt);
     const raftSockets = openRaftSockets(attempt, context);
     // The client port gets its own I/O thread, so that rejecting many clients cannot delay
@@ -80,7 +79,7 @@ export function openNetwork(options: NetworkOptions): Promise<Network & KeyringT
 
 /** Like `openNetwork`, but without the client port, for a thread that only runs Raft. */
 export function openRaftNetwork(options: NetworkOptions): Promise<RaftNetwork & KeyringTarget> {
-  return openAndWarn(options, (attempt) =>
+  return open(options, (attempt) =>
     linkEventPort(openRaftSockets(attempt, createContext(attempt)), attempt),
   );
 }
@@ -127,23 +126,16 @@ function open<T>(options: NetworkOptions, create: (attempt: OpenAttempt) => T): 
   const { access, logger, bindTimeoutMs } = options;
   const authenticator = access ? new Authenticator(access, logger) : null;
   const tryOpen = async (): Promise<T> => {
+    const self = await resolveListeners(options.self, logger);
     const resources = new Resources();
     try {
-      return create({ ...options, authenticator, resources });
+      return create({ ...options, self, authenticator, resources });
     } catch (error) {
       await resources.close();
       throw error;
     }
   };
   return bindWithRetry(tryOpen, logger, bindTimeoutMs);
-}
-
-async function openAndWarn<T>(options: NetworkOptions, create: (attempt: OpenAttempt) => T) {
-  const network = await open(options, create);
-  const { self } = options;
-  const endpoints = PORTS.map((port) => toBindAddress(namedEndpoint(self, port), self.listenHost));
-  void warnAboutEndpoints(endpoints, options.logger);
-  return network;
 }
 
 /** Returns a context for one node and thread, so that nodes in one process do not affect each other. */
@@ -159,6 +151,7 @@ function createContext({ logger, authenticator, resources }: OpenAttempt): Conte
 type RaftSockets = RaftNetwork & EventNetwork & KeyringTarget & { readonly events: EventPort };
 
 function openRaftSockets(attempt: OpenAttempt, context: Context): RaftSockets {
+  warnAboutLoopback(attempt.self, attempt.logger);
   const { self, limits, authenticator, resources } = attempt;
   const [peerSocket, close] = listenAt(
     Router,

@@ -15,8 +15,7 @@ import {
   type NetworkLimits,
 } from './sockets.ts';
 
-/** Resolves one name at a time, which leaves the rest of libuv's thread pool for disk I/O. */
-const HOST_RESOLVER = new HostResolver(1);
+const HOST_RESOLVER = new HostResolver();
 
 /**
  * How often the names of peers are resolved again. A peer link receives no replies, so it cannot

@@ -1,4 +1,4 @@
-import { lookup } from 'node:dns/promises';
+import { getServers, lookup } from 'node:dns/promises';
 import { isIPv6 } from 'node:net';
 import { isAddress, replaceHost } from './endpoint.ts';
 import { setTimeout } from './real-timers.ts';
@@ -12,10 +12,11 @@ type Connectable = { readonly closed: boolean; ipv6: boolean; connect(endpoint: 
 type Lookup = (name: string) => Promise<readonly string[]>;
 
 type Host = {
+  readonly name: string;
   /** The most recently resolved addresses. New sockets connect to the first. */
   addresses: readonly string[];
   /** The address that has been unreachable since the last lookup, if any. */
-  failed: string | null;
+  failed: string | undefined;
   /** The lookup in progress, including the pause that follows it. */
   lookup: Promise<void> | null;
   /** The sockets that are waiting for a first address, with their endpoints. */
@@ -24,26 +25,16 @@ type Host = {
 
 /**
  * Resolves host names and connects sockets to the resulting addresses. ZeroMQ would resolve them on
- * its I/O thread, where an unresponsive DNS server would block all traffic.
+ * its I/O thread, where an unresponsive DNS server would block all traffic. libuv lets lookups
+ * occupy only half of its threads, so file I/O continues.
  */
 export class HostResolver {
   readonly #hosts = new Map<string, Host>();
-  readonly #dialedAddresses = new WeakMap<Connectable, string>();
+  readonly #dialed = new WeakMap<Connectable, { readonly host: Host; readonly address: string }>();
   readonly #lookup: Lookup;
   readonly #intervalMs: number;
-  #freeSlots: number;
-  readonly #slotWaiters: (() => void)[] = [];
 
-  /**
-   * @param concurrency the limit on parallel lookups. Each occupies one of the four libuv threads
-   * that also perform file I/O.
-   */
-  constructor(
-    concurrency: number,
-    resolve: Lookup = lookUpAddresses,
-    intervalMs = LOOKUP_INTERVAL_MS,
-  ) {
-    this.#freeSlots = concurrency;
+  constructor(resolve: Lookup = lookUpAddresses, intervalMs = LOOKUP_INTERVAL_MS) {
     this.#lookup = resolve;
     this.#intervalMs = intervalMs;
   }
@@ -58,75 +49,63 @@ export class HostResolver {
       retryOnEintr(() => socket.connect(endpoint));
       return;
     }
-    const host = this.#hosts.getOrInsertComputed(name, () => createHost());
+    const host = this.#hosts.getOrInsertComputed(name, createHost);
     const [address] = host.addresses;
     if (address === undefined) host.waiting.set(socket, endpoint);
-    else this.#dial(socket, endpoint, address);
-    void this.#refresh(name, host);
+    else this.#dial(socket, endpoint, host, address);
+    void this.#refresh(host);
   }
 
   /**
    * Reports that `socket` could not connect, and returns whether its host now has a different
    * address. If so, the caller should create a new socket.
    */
-  async hasMoved(socket: Connectable, endpoint: string): Promise<boolean> {
-    const name = parseHostName(endpoint);
-    const host = name === null ? undefined : this.#hosts.get(name);
-    const dialed = this.#dialedAddresses.get(socket);
-    if (name === null || host === undefined || dialed === undefined) return false;
-    if (host.addresses[0] === dialed) {
-      host.failed = dialed;
-      await this.#refresh(name, host);
+  async hasMoved(socket: Connectable): Promise<boolean> {
+    const { host, address } = this.#dialed.get(socket) ?? {};
+    if (host === undefined) return false;
+    if (host.addresses[0] === address) {
+      host.failed = address;
+      await this.#refresh(host);
     }
-    return host.addresses[0] !== dialed;
+    return host.addresses[0] !== address;
   }
 
   /**
    * Looks up the host of a connected socket again. Returns the address that a new socket would
    * dial, or null if the name still has the socket's address or cannot be resolved.
    */
-  async findNewAddress(socket: Connectable, endpoint: string): Promise<string | null> {
-    const name = parseHostName(endpoint);
-    const host = name === null ? undefined : this.#hosts.get(name);
-    const dialed = this.#dialedAddresses.get(socket);
-    if (name === null || host === undefined || dialed === undefined) return null;
-    await this.#refresh(name, host);
-    return host.addresses.includes(dialed) ? null : (host.addresses[0] ?? null);
+  async findNewAddress(socket: Connectable): Promise<string | null> {
+    const { host, address = '' } = this.#dialed.get(socket) ?? {};
+    if (host === undefined) return null;
+    await this.#refresh(host);
+    return host.addresses.includes(address) ? null : (host.addresses[0] ?? null);
   }
 
-  #dial(socket: Connectable, endpoint: string, address: string): void {
+  /** Returns the reason why `socket` has not been dialed yet, or null if it has. */
+  explainWait(socket: Connectable): string | null {
+    const host = this.#hosts.values().find(({ waiting }) => waiting.has(socket));
+    return host ? `${describeDnsServer()} has given no address for ${host.name}` : null;
+  }
+
+  #dial(socket: Connectable, endpoint: string, host: Host, address: string): void {
     socket.ipv6 = isIPv6(address);
     retryOnEintr(() => socket.connect(replaceHost(endpoint, address)));
-    this.#dialedAddresses.set(socket, address);
+    this.#dialed.set(socket, { host, address });
   }
 
-  #refresh(name: string, host: Host): Promise<void> {
-    host.lookup ??= this.#resolve(name, host).finally(() => {
-      host.lookup = null;
-    });
+  #refresh(host: Host): Promise<void> {
+    host.lookup ??= this.#resolve(host);
     return host.lookup;
   }
 
-  async #resolve(name: string, host: Host): Promise<void> {
+  async #resolve(host: Host): Promise<void> {
     do {
-      await this.#acquireSlot();
-      const found = await this.#lookup(name).catch(() => []);
-      this.#freeSlots++;
-      this.#slotWaiters.shift()?.();
+      const found = await this.#lookup(host.name).catch(() => []);
       if (found.length > 0) host.addresses = rankAddresses(found, host);
       this.#dialWaiting(host);
       await new Promise((resolve) => setTimeout(resolve, this.#intervalMs).unref());
     } while (host.waiting.size > 0);
-  }
-
-  /**
-   * Waits for a free lookup slot. A name that is retried queues again, so slow names cannot starve
-   * others.
-   */
-  async #acquireSlot(): Promise<void> {
-    while (this.#freeSlots === 0)
-      await new Promise<void>((resume) => this.#slotWaiters.push(resume));
-    this.#freeSlots--;
+    host.lookup = null;
   }
 
   #dialWaiting(host: Host): void {
@@ -134,7 +113,7 @@ export class HostResolver {
     for (const [socket, endpoint] of host.waiting) {
       try {
         if (!socket.closed && address === undefined) continue;
-        if (!socket.closed && address !== undefined) this.#dial(socket, endpoint, address);
+        if (!socket.closed && address !== undefined) this.#dial(socket, endpoint, host, address);
         host.waiting.delete(socket);
       } catch {
         // The process is out of file descriptors. Retry after the next lookup.
@@ -143,16 +122,18 @@ export class HostResolver {
   }
 }
 
-const HOST_PATTERN = /\/\/[^/]*:/;
-
 /** Returns the host name of an endpoint, or null if its host is an IP address. */
 export function parseHostName(endpoint: string): string | null {
-  const host = HOST_PATTERN.exec(endpoint)?.[0].slice(2, -1) ?? '';
+  const host = /\/\/([^/]*):/.exec(endpoint)?.[1] ?? '';
   return isAddress(host) ? null : host;
 }
 
-function createHost(): Host {
-  return { addresses: [], failed: null, lookup: null, waiting: new Map() };
+export function describeDnsServer(): string {
+  return `the DNS server (${getServers().join(', ')})`;
+}
+
+function createHost(name: string): Host {
+  return { name, addresses: [], failed: undefined, lookup: null, waiting: new Map() };
 }
 
 /**
@@ -161,7 +142,7 @@ function createHost(): Host {
  */
 function rankAddresses(found: readonly string[], host: Host): readonly string[] {
   const { failed, addresses } = host;
-  host.failed = null;
+  host.failed = undefined;
   const rank = (address: string): number => {
     if (address === failed) return 1;
     return address === addresses[0] ? -1 : 0;
@@ -170,8 +151,8 @@ function rankAddresses(found: readonly string[], host: Host): readonly string[] 
 }
 
 /**
- * Returns the IPv4 addresses of a name, or its IPv6 addresses if it has none. A node that binds to
- * a name follows the same rule, so it does not listen on the IPv6 address of a name that has both.
+ * Returns the IPv4 addresses of a name, or its IPv6 addresses if it has none. A node binds to the
+ * first, so it does not listen on the IPv6 address of a name that has both.
  */
 export async function lookUpAddresses(name: string): Promise<readonly string[]> {
   const found = await lookup(name, { family: 4, all: true }).catch((error: unknown) => {

@@ -1,7 +1,9 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { realClock } from '../../lib/server/common/clock.ts';
 import { EXIT_FLAG, type WorkerOptions } from '../../lib/server/worker/messages.ts';
 import { LINGER_MS } from '../../lib/transport/sockets.ts';
+import { RUNNING_THREADS } from '../../lib/util/exit.ts';
 import type { Logger } from '../../lib/util/logger.ts';
 import { ServiceProxy } from './service-proxy.ts';
 
@@ -10,6 +12,8 @@ import { ServiceProxy } from './service-proxy.ts';
  * be reading their last replies.
  */
 const EXIT_TIMEOUT_MS = LINGER_MS + 500;
+/** A thread that has closed everything exits within this time, unless a name lookup holds it. */
+const END_TIMEOUT_MS = 500;
 
 /** Starts the service thread and opens its state machine. Closing the returned proxy ends it. */
 export async function openServiceThread(options: Omit<WorkerOptions, 'exitFlags'>, logger: Logger) {
@@ -25,9 +29,15 @@ export async function openServiceThread(options: Omit<WorkerOptions, 'exitFlags'
     workerData: { ...options, exitFlags } satisfies WorkerOptions,
   });
   const exited = new Promise<void>((resolve) => worker.on('exit', () => resolve()));
-  const service = new ServiceProxy(worker, realClock, logger, exited);
+  const flags = new Int32Array(exitFlags);
+  const closed = Promise.resolve(Atomics.waitAsync(flags, EXIT_FLAG.safeToTerminate, 0).value);
+  const ended = Promise.race([
+    exited,
+    closed.then(() => sleep(END_TIMEOUT_MS, undefined, { ref: false })),
+  ]);
+  const service = new ServiceProxy(worker, realClock, logger, ended);
+  RUNNING_THREADS.add(worker);
   const onExit = (): void => {
-    const flags = new Int32Array(exitFlags);
     Atomics.store(flags, EXIT_FLAG.processExiting, 1);
     void service.close();
     Atomics.wait(flags, EXIT_FLAG.safeToTerminate, 0, EXIT_TIMEOUT_MS);
@@ -35,6 +45,9 @@ export async function openServiceThread(options: Omit<WorkerOptions, 'exitFlags'
   process.on('exit', onExit);
   worker.on('error', (reason) => service.fail(reason));
   worker.on('exit', () => {
+    RUNNING_THREADS.delete(worker);
+    // This releases the wait above, if the thread has crashed.
+    Atomics.notify(flags, EXIT_FLAG.safeToTerminate);
     process.off('exit', onExit);
     service.fail(new Error('the service thread has exited'));
   });

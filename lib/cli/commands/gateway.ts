@@ -4,6 +4,7 @@ import { toHttpError } from '../../gateway/errors.ts';
 import { Gateway } from '../../gateway/gateway.ts';
 import { throwConfigError } from '../../util/config-errors.ts';
 import { isListenHost, isLoopback } from '../../util/endpoint.ts';
+import { exitNow } from '../../util/exit.ts';
 import type { Logger } from '../../util/logger.ts';
 import { adviceFor, resolveTarget, type Target } from '../connection-options.ts';
 import { openLogger } from '../format/log.ts';
@@ -33,7 +34,7 @@ export async function run(args: Args): Promise<number> {
   const gateway = new Gateway(client, tokens, logger);
   // Every request has a deadline, so the shutdown needs none of its own.
   const signals = listenForStop(process, Infinity);
-  void signals.exitForced.then(() => process.exit(1));
+  void signals.exitForced.then(() => exitNow(1));
   handleSignals(signals.requestStop, (signal) => logger.info('signal.ignored', { signal }));
   try {
     const server = await listen(gateway, options, logger);

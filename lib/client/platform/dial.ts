@@ -9,7 +9,7 @@ import { HostResolver } from '../../util/hosts.ts';
 import { warn } from '../common/warning.ts';
 import { openSocket } from './open-socket.ts';
 
-const HOST_RESOLVER = new HostResolver(3);
+const HOST_RESOLVER = new HostResolver();
 
 /**
  * Dead nodes are detected with TCP keepalive. ZeroMQ heartbeats are not used, because they make

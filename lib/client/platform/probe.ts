@@ -1,4 +1,5 @@
 import { exchangeGreetings, readMechanism } from '../../transport/greeting.ts';
+import { describeDnsServer } from '../../util/hosts.ts';
 
 /**
  * The reason that no node replies at an endpoint. `reason` contains `{at}` as a placeholder for the
@@ -14,6 +15,8 @@ export async function diagnoseEndpoint(endpoint: string): Promise<UnreachableRea
   );
   const knownReason = CONNECT_ERRORS[errorCode];
   if (knownReason !== undefined) return { reason: knownReason, isCertain: true };
+  if (errorCode === 'EAI_AGAIN')
+    return { reason: `${describeDnsServer()} does not answer for {at}`, isCertain: false };
   if (errorCode !== '')
     return { reason: `cannot connect to {at} (${errorCode})`, isCertain: false };
   if (received.length > 0 && received[0] !== '\xff') {

@@ -1,3 +1,4 @@
+import { exitNow } from '../../util/exit.ts';
 import { createLogger, type LogFields, type Logger, type LogLevel } from '../../util/logger.ts';
 import { IGNORED_SIGNALS } from '../../util/own-process.ts';
 import { serializeError } from '../worker/rpc.ts';
@@ -33,7 +34,7 @@ export class ApplicationLink {
     this.#isExiting = true;
     this.#reportDropped();
     const error = failure && serializeError(failure.error);
-    this.send({ kind: 'closed', error }, failure ? killSelf : () => process.exit(0));
+    this.send({ kind: 'closed', error }, failure ? killSelf : () => exitNow(0));
   }
 
   #log(level: LogLevel, event: string, fields: LogFields): void {

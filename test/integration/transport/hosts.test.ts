@@ -13,7 +13,7 @@ import { eventually } from '../../support/wait.ts';
 test('a hanging name lookup does not block others, and an address change is detected', async (t) => {
   const [port] = await freePorts(1);
   const dnsRecords = { hanging: new Promise<never>(() => {}), moving: ['127.0.0.2', '127.0.0.1'] };
-  const hosts = new HostResolver(2, async (name) => dnsRecords[name as keyof typeof dnsRecords], 1);
+  const hosts = new HostResolver(async (name) => dnsRecords[name as keyof typeof dnsRecords], 1);
   const endpoint = `tcp://moving:${port}`;
   const router = new Router({ linger: 0 });
   await router.bind(`tcp://127.0.0.1:${port}`);
@@ -25,11 +25,15 @@ test('a hanging name lookup does not block others, and an address change is dete
 
   hosts.connect(stuck, `tcp://hanging:${port}`);
   hosts.connect(first, endpoint);
-  t.false(await hosts.hasMoved(stuck, `tcp://hanging:${port}`), 'the name has not resolved');
+  t.false(await hosts.hasMoved(stuck), 'the name has not resolved');
+  t.regex(
+    `${hosts.explainWait(stuck)}`,
+    /^the DNS server \(.*\) has given no address for hanging$/,
+  );
   let hasMoved = false;
   for (let attempt = 0; attempt < 3 && !hasMoved; attempt++) {
     await setTimeout(1);
-    hasMoved = await hosts.hasMoved(first, endpoint);
+    hasMoved = await hosts.hasMoved(first);
   }
   t.true(hasMoved);
   hosts.connect(second, endpoint);
@@ -47,7 +51,7 @@ function dialName(t: ExecutionContext, port: number, address: string) {
   const states: boolean[] = [];
   const dial = new Dial({
     endpoint: `tcp://member:${port}`,
-    hosts: new HostResolver(1, lookUp, 1),
+    hosts: new HostResolver(lookUp, 1),
     addressCheckMs: 10,
     strategy: null,
     createSocket: () => new Dealer({ linger: 0 }),

@@ -1,14 +1,3 @@
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: raftmq-backups
-  labels: { app.kubernetes.io/name: raftmq }
-spec:
-  accessModes: [ReadWriteOnce]
-  resources:
-    # This holds 14 backups of the largest database that fits on a node's volume.
-    requests: { storage: 50Gi }
----
 apiVersion: batch/v1
 kind: CronJob
 metadata:

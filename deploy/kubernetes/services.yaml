@@ -26,3 +26,26 @@ spec:
   ports:
     - { name: client, port: 7201 }
     - { name: http, port: 7401 }
+---
+# This name resolves while a pod is ready and not being deleted. The preStop hook looks it up.
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftmq-ready
+  labels: { app.kubernetes.io/name: raftmq }
+spec:
+  clusterIP: None
+  selector: { app.kubernetes.io/name: raftmq, app.kubernetes.io/component: node }
+  ports:
+    - { name: client, port: 7201 }
+---
+# The Services stay available while hosts are drained.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: raftmq
+  labels: { app.kubernetes.io/name: raftmq }
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app.kubernetes.io/name: raftmq, app.kubernetes.io/component: node }

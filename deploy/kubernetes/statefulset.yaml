@@ -87,14 +87,20 @@ spec:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
             timeoutSeconds: 2
-          # A pod waits to stop until the others can commit without it, for up to two minutes.
+          # A pod waits to stop until the others can commit without it, for up to two minutes. It
+          # does not wait if no pod is ready, as when all of them are being deleted.
           lifecycle:
             preStop:
               exec:
                 command:
+                  - timeout
+                  - "120"
                   - sh
                   - -c
-                  - exec raftmq health --without $((${POD_NAME##*-} + 1)) --timeout 120000
+                  - >-
+                    while getent hosts raftmq-ready.$POD_NAMESPACE.svc
+                    && ! raftmq health --without $((${POD_NAME##*-} + 1)) --timeout 12000;
+                    do sleep 1; done
           # There is no CPU limit, because throttling delays heartbeats and causes elections.
           resources:
             requests: { cpu: 500m, memory: 512Mi }
@@ -104,7 +110,7 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/raftmq }
-            # raftmq doctor needs a writable temporary directory.
+            # raftmq doctor needs a temporary directory, and so does a restore from a pipe.
             - { name: tmp, mountPath: /tmp }
       volumes:
         - { name: tmp, emptyDir: {} }
@@ -114,5 +120,6 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          # docs/disk-space.md says how large a volume must be for your data.
+          # docs/disk-space.md says how large a volume must be for your data, and docs/kubernetes.md
+          # how to enlarge it.
           requests: { storage: 10Gi }

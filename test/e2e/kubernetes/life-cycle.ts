@@ -8,13 +8,13 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect } from '../../../lib/client/client.ts';
 import { parseScriptArgs } from '../../support/script-arguments.ts';
-import { eventually } from '../../support/wait.ts';
+import { eventually, withTimeout } from '../../support/wait.ts';
 import { type Container, readBackupContainer, readStatefulSet } from './manifest.ts';
 import { Pods } from './pods.ts';
 
@@ -241,6 +241,18 @@ const STEPS: Readonly<Record<string, () => Promise<void>>> = {
     for (const ordinal of ordinals) pods.create(ordinal);
     await checkCluster();
   },
+  'no pod waits for the others when the cluster scales to zero': async () => {
+    const { ordinals } = pods;
+    const deletions = ordinals.map((ordinal, i) => {
+      pods.get(ordinal).isDeleted = true;
+      // The later hooks find no quorum, so they could only time out.
+      return sleep(i * 2000).then(() => pods.delete(ordinal));
+    });
+    pods.updateDns();
+    await withTimeout(Promise.all(deletions), 'a pod did not stop', TIMEOUT_MS);
+    for (const ordinal of ordinals) pods.create(ordinal);
+    await checkCluster();
+  },
   'the cluster scales down, and a restart does not undo a removal': async () => {
     for (const ordinal of [4, 3]) {
       await removeMember(ordinal + 1);
@@ -262,9 +274,10 @@ const STEPS: Readonly<Record<string, () => Promise<void>>> = {
     pods.secret = await createSecret();
     pods.setVariable('RAFTMQ_CLUSTER', 'restored');
     const { name, container } = readStatefulSet();
+    const backup = readFileSync(backupState.file);
     for (const ordinal of [0, 1, 2]) {
-      const command = ['raftmq', 'restore', '--in', backupState.file, '--id', `${ordinal + 1}`];
-      const restore = await pods.runJob({ ...container, command }, `${name}-${ordinal}`);
+      const command = ['raftmq', 'restore', '-', '--id', `${ordinal + 1}`];
+      const restore = await pods.runJob({ ...container, command }, `${name}-${ordinal}`, backup);
       assert.equal(restore.code, 0, restore.output);
     }
     for (const ordinal of [0, 1, 2]) pods.create(ordinal);

@@ -10,6 +10,8 @@ type Source =
 
 /** The fields of a container specification that the test acts on. */
 export type Container = {
+  readonly name: string;
+  readonly image: string;
   readonly command: readonly string[];
   readonly env: readonly {
     readonly name: string;

@@ -7,6 +7,8 @@ import { fileURLToPath } from 'node:url';
 import { type Container, NAMESPACE, readStatefulSet, resolveContainer } from './manifest.ts';
 
 const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
+/** Here a pod counts as ready until it is deleted. */
+const READY_NAME = `raftmq-ready.${NAMESPACE}.svc`;
 const RESTART_DELAY_MS = 2000;
 
 type Pod = {
@@ -120,9 +122,9 @@ export class Pods {
 
   /** @param stale A pod that keeps seeing the previous addresses, as if it had cached them. */
   updateDns(stale?: number): void {
-    const lines = [...this.#pods].map(
-      ([ordinal, { host }]) => `${this.#address(host)} ${this.hostName(ordinal)}\n`,
-    );
+    const lines = [...this.#pods].map(([ordinal, { host, isDeleted }]) => {
+      return `${this.#address(host)} ${this.hostName(ordinal)} ${isDeleted ? '' : READY_NAME}\n`;
+    });
     const current = this.ordinals.filter((ordinal) => ordinal !== stale);
     for (const name of ['hosts', ...current.map((ordinal) => this.#podName(ordinal))]) {
       writeFileSync(join(this.#root, name), `127.0.0.1 localhost\n${lines.join('')}`);
@@ -150,12 +152,12 @@ export class Pods {
   }
 
   /** Runs a container once, in a pod of its own. */
-  runJob(container: Container, podName: string) {
+  runJob(container: Container, podName: string, input?: Buffer) {
     // An earlier job with this name has left the addresses of its time.
     rmSync(join(this.#root, podName), { force: true });
-    return collect(
-      this.#spawn(container, podName, { host: ++this.#lastHost, secret: this.secret }),
-    );
+    const child = this.#spawn(container, podName, { host: ++this.#lastHost, secret: this.secret });
+    child.stdin?.end(input);
+    return collect(child);
   }
 
   async #supervise(ordinal: number, pod: Pod): Promise<void> {

@@ -1,12 +1,12 @@
-/** Builds the disks of the guest. It has no network card, so everything is installed from outside. */
+/** Builds the disks of the guest. It cannot reach a registry, so everything is installed from outside. */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { promisify } from 'node:util';
 import { extractCommit, RELEASES } from '../../verification/previous-release/releases.ts';
 import { ADDRESS, AGENT_FILES, HOST_NAME } from './guest.ts';
-import { listAptSources } from './prerequisites.ts';
+import { buildImages } from './kubernetes/images.ts';
+import { GUEST_PROGRAMS, listAptSources } from './prerequisites.ts';
+import { runProgram } from './program.ts';
 
 /** The libraries that the official build of Node.js links against, besides the C library. */
 const NODE_PACKAGES = ['libatomic1', 'libstdc++6'];
@@ -15,21 +15,9 @@ const GUEST_PACKAGES = [
   ...['e2fsprogs', 'iproute2', 'rsync', 'docker.io', 'apparmor', 'systemd-coredump'],
   ...NODE_PACKAGES,
 ];
+const KUBERNETES_PACKAGES = ['containernetworking-plugins', 'catatonit', 'iptables', 'conntrack'];
 /** These and Node.js stand in for the Dockerfile's base image. A larger one is slow to import. */
-const BASE_PACKAGES = ['dash', 'coreutils', ...NODE_PACKAGES];
-
-/** Runs a program on the host, and returns its output. A failure includes both of its outputs. */
-async function runProgram(
-  [program = '', ...args]: readonly string[],
-  options: { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv } = {},
-): Promise<string> {
-  try {
-    return (await promisify(execFile)(program, args, { ...options, maxBuffer: 1 << 26 })).stdout;
-  } catch (error) {
-    const { message, stdout } = error as Error & { stdout: string };
-    throw new Error(`${message}${stdout}`);
-  }
-}
+const BASE_PACKAGES = ['dash', 'coreutils', 'findutils', 'libc-bin', ...NODE_PACKAGES];
 
 async function installDebian(
   root: string,
@@ -113,15 +101,21 @@ const ASSEMBLE = `
   rm -r guest base source output
   qemu-img create -q -f qcow2 data.qcow2 2G`;
 
-/** Writes the kernel and the disks of the guest to `directory`. */
+/**
+ * Writes the kernel and the disks of the guest to `directory`.
+ *
+ * @param kubernetes the directory of the programs of Kubernetes, if the guest needs them.
+ */
 export async function buildGuest(
   directory: string,
   node: string,
+  kubernetes: string | undefined,
   print: (progress: string) => void,
 ): Promise<void> {
   const [guest, base] = [join(directory, 'guest'), join(directory, 'base')];
+  const packages = [...GUEST_PACKAGES, ...(kubernetes ? KUBERNETES_PACKAGES : [])];
   await Promise.all([
-    installDebian(guest, 'apt', GUEST_PACKAGES).then(() => print('installed Debian for the guest')),
+    installDebian(guest, 'apt', packages).then(() => print('installed Debian for the guest')),
     installDebian(base, 'extract', BASE_PACKAGES).then(() =>
       print('installed Debian for the base image'),
     ),
@@ -131,6 +125,12 @@ export async function buildGuest(
   ]);
   // The guest has raftmq in /usr, so the units must search both prefixes.
   for (const root of [guest, base]) await installNode(node, join(root, 'usr/local'));
+  if (kubernetes) {
+    for (const name of GUEST_PROGRAMS) {
+      cpSync(join(kubernetes, name), join(guest, 'usr/local/bin', name), { dereference: true });
+    }
+    await buildImages(directory, readStages().final);
+  }
   writeFiles(guest, {
     ...AGENT_FILES,
     'etc/hostname': `${HOST_NAME}\n`,

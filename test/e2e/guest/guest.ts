@@ -12,10 +12,9 @@ export const ADDRESS = '10.0.0.1';
 export const HOST_NAME = 'db1';
 /** A timeout that only a hang exceeds, even under software emulation on a busy host. */
 export const GUEST_TIMEOUT_MS = 600_000;
-const KVM_TIMEOUT_MS = 10_000;
 
 const QEMU = 'qemu-system-x86_64';
-const COMMON_OPTIONS = '-nodefaults -display none -nic none -no-reboot -kernel vmlinuz'.split(' ');
+const COMMON_OPTIONS = '-nodefaults -display none -no-reboot -kernel vmlinuz'.split(' ');
 const KVM_OPTIONS = '-accel kvm -cpu host'.split(' ');
 /** Programs use the vector instructions of newer models, which are slow to emulate. */
 const EMULATION_OPTIONS = '-accel tcg,tb-size=1024 -cpu Westmere'.split(' ');
@@ -23,11 +22,12 @@ const EMULATION_OPTIONS = '-accel tcg,tb-size=1024 -cpu Westmere'.split(' ');
  * The data disk is a qcow2 file, whose tables qemu keeps in memory until the guest flushes them. A
  * power cut therefore loses unflushed new blocks as well as the guest's page cache.
  */
-const MACHINE_OPTIONS = `-smp 2 -m 2048 -initrd initrd.img -serial file:console.log
+const MACHINE_OPTIONS = `-smp 2 -initrd initrd.img -serial file:console.log
   -drive file=root.img,format=raw,if=virtio,cache=unsafe -drive file=data.qcow2,if=virtio
   -device virtio-rng-pci -device virtio-serial-pci
   -chardev stdio,id=agent,signal=off -device virtserialport,chardev=agent,name=agent`.split(/\s+/);
-const KERNEL_OPTIONS = 'root=/dev/vda rw console=ttyS0 quiet panic=-1 systemd.getty_auto=0';
+const KERNEL_OPTIONS =
+  'root=/dev/vda rw console=ttyS0 quiet panic=-1 systemd.getty_auto=0 net.ifnames=0';
 
 /** The agent reads one script in base64 per line from a serial port, and replies with its output. */
 export const AGENT_FILES = {
@@ -50,20 +50,17 @@ export const AGENT_FILES = {
     WantedBy=multi-user.target`,
 };
 
-/**
- * Whether the guest's kernel starts under KVM. In some virtual machines, qemu accepts KVM and the
- * kernel then hangs. This boot has no disk, so it ends with a panic, at which qemu exits with 0.
- */
-export async function canUseKvm(directory: string): Promise<boolean> {
-  const args = [...KVM_OPTIONS, ...COMMON_OPTIONS, '-m', '512', '-append', 'panic=-1'];
-  const qemu = spawn(QEMU, args, { cwd: directory, stdio: 'ignore' });
-  const timer = setTimeout(() => qemu.kill('SIGKILL'), KVM_TIMEOUT_MS);
-  const [code] = await once(qemu, 'exit');
-  clearTimeout(timer);
-  return code === 0;
-}
-
 type Result = { readonly code: number; readonly output: string };
+
+type Options = {
+  /** KVM is never tried unasked, because it hangs in some virtual machines that offer it. */
+  readonly usesKvm: boolean;
+  /** A tap device of the host. Without one, the guest has no network card. */
+  readonly tap?: string;
+  readonly memoryMiB: number;
+  /** How far the guest's clock is ahead of the host's. */
+  readonly clockOffsetMs: number;
+};
 
 type Boot = {
   readonly qemu: ChildProcessByStdio<Writable, Readable, null>;
@@ -71,17 +68,15 @@ type Boot = {
   readonly closed: Promise<unknown>;
 };
 
-/** A virtual machine without a network card, which runs one script at a time as root. */
+/** A virtual machine that runs one script at a time as root. */
 export class Guest {
   readonly #directory: string;
-  readonly #hasKvm: boolean;
-  /** The guest's clock starts at noon tomorrow, so that the backup timer does not elapse by chance. */
-  readonly #clockOffsetMs = new Date().setUTCHours(36, 0, 0, 0) - Date.now();
+  readonly #options: Options;
   #boot: Boot | undefined;
 
-  constructor(directory: string, hasKvm: boolean) {
+  constructor(directory: string, options: Options) {
     this.#directory = directory;
-    this.#hasKvm = hasKvm;
+    this.#options = options;
   }
 
   get #running(): Boot {
@@ -89,12 +84,14 @@ export class Guest {
   }
 
   async boot(): Promise<void> {
-    const time = new Date(Date.now() + this.#clockOffsetMs).toISOString().slice(0, 19);
+    const { usesKvm, tap, memoryMiB, clockOffsetMs } = this.#options;
+    const nic = tap ? `tap,ifname=${tap},script=no,downscript=no,model=virtio-net-pci` : 'none';
+    const time = new Date(Date.now() + clockOffsetMs).toISOString().slice(0, 19);
     const args = [
-      ...(this.#hasKvm ? KVM_OPTIONS : EMULATION_OPTIONS),
+      ...(usesKvm ? KVM_OPTIONS : EMULATION_OPTIONS),
       ...COMMON_OPTIONS,
       ...MACHINE_OPTIONS,
-      ...['-rtc', `base=${time}`, '-append', KERNEL_OPTIONS],
+      ...['-m', `${memoryMiB}`, '-nic', nic, '-rtc', `base=${time}`, '-append', KERNEL_OPTIONS],
     ];
     const qemu = spawn(QEMU, args, { cwd: this.#directory, stdio: ['pipe', 'pipe', 'inherit'] });
     const lines = createInterface(qemu.stdout)[Symbol.asyncIterator]();

@@ -1,7 +1,7 @@
 /**
- * Runs the files in `deploy` under real systemd and Docker, in a virtual machine.
+ * Runs the files in `deploy` under real systemd and Docker, or under Kubernetes, in a virtual machine.
  *
- *     npm run check -- guest [--node PATH]
+ *     npm run check -- guest [--node PATH] [--kvm] [--kubernetes DIR [--stand-in]]
  *
  * The work is done by run.ts, in PID and mount namespaces of its own. However it ends, the kernel
  * then removes its processes and mounts, and only a directory is left to delete.
@@ -15,15 +15,29 @@ import { fileURLToPath } from 'node:url';
 import { removeDirectory } from '../../support/temporary.ts';
 import { exitWithUsage, parseFlags } from '../soak/harness.ts';
 import { findMissingPrerequisites, NAMESPACES } from './prerequisites.ts';
+import type { RunOptions } from './run.ts';
 
 const RUN = fileURLToPath(new URL('./run.js', import.meta.url));
 
-const flags = parseFlags({ node: { type: 'string', default: process.execPath } });
-const missing = findMissingPrerequisites(flags.node);
+const flags = parseFlags({
+  node: { type: 'string', default: process.execPath },
+  kvm: { type: 'boolean', default: false },
+  kubernetes: { type: 'string' },
+  'stand-in': { type: 'boolean', default: false },
+});
+if (flags['stand-in'] && !flags.kubernetes) exitWithUsage('--stand-in requires --kubernetes DIR');
+const missing = findMissingPrerequisites(flags.node, flags.kubernetes);
 if (missing.length > 0) exitWithUsage(['the guest check cannot run:', ...missing].join('\n- '));
 
 const directory = mkdtempSync(join(tmpdir(), 'raftmq-guest-'));
-const args = [...NAMESPACES, process.execPath, RUN, directory, realpathSync(flags.node)];
+const options: RunOptions = {
+  directory,
+  node: realpathSync(flags.node),
+  usesKvm: flags.kvm,
+  usesStandIn: flags['stand-in'],
+  kubernetes: flags.kubernetes && realpathSync(flags.kubernetes),
+};
+const args = [...NAMESPACES, process.execPath, RUN, JSON.stringify(options)];
 // The child is detached, so that Ctrl-C reaches only this process, which must outlive it.
 const child = spawn('unshare', args, {
   detached: true,

@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { statfsSync } from 'node:fs';
+import { existsSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 
 export const NAMESPACES = ['--mount', '--pid', '--kill-child', '--mount-proc'];
 const FREE_GIB_MIN = 5;
@@ -12,7 +13,15 @@ const PACKAGES: Readonly<Record<string, string>> = {
   mmdebstrap: 'mmdebstrap',
   mke2fs: 'e2fsprogs',
   git: 'git',
+  ip: 'iproute2',
 };
+
+/** The programs of Kubernetes that run in the guest. */
+export const GUEST_PROGRAMS = ['kubelet', 'kube-proxy'];
+const KUBERNETES_PROGRAMS = [
+  ...['etcd', 'coredns', 'kubectl', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler'],
+  ...GUEST_PROGRAMS,
+];
 
 /** Returns the output of a program, or null if it is missing or fails. */
 function tryProgram(program: string, ...args: readonly string[]): string | null {
@@ -29,7 +38,7 @@ export function listAptSources(): readonly string[] {
 }
 
 /** Describes everything that this host lacks, each with its remedy. */
-export function findMissingPrerequisites(node: string): readonly string[] {
+export function findMissingPrerequisites(node: string, kubernetes?: string): readonly string[] {
   if (process.platform !== 'linux' || process.arch !== 'x64') {
     return [`this host is ${process.platform} on ${process.arch}; use Debian on x64`];
   }
@@ -49,6 +58,15 @@ export function findMissingPrerequisites(node: string): readonly string[] {
   }
   if (!node.includes('/') || tryProgram(node, '-p', 'process.release.name') !== 'node') {
     problems.push(`--node must be the path of a Node.js binary, but it is "${node}"`);
+  }
+  const absent = KUBERNETES_PROGRAMS.filter(
+    (name) => kubernetes !== undefined && !existsSync(join(kubernetes, name)),
+  );
+  if (absent.length > 0) {
+    problems.push(
+      `${kubernetes} lacks ${absent.join(', ')}; install conda-forge's kubernetes-server, ` +
+        'kubernetes-node, kubernetes-client, etcd and coredns, and specify their bin directory',
+    );
   }
   const { bavail, bsize } = statfsSync(tmpdir());
   const freeGiB = (bavail * bsize) / 2 ** 30;

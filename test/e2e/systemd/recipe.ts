@@ -5,12 +5,13 @@ import { readFileSync } from 'node:fs';
 const MANUAL = readFileSync('docs/deployment.md', 'utf8');
 export const SECRET_FILE = '/etc/raftmq.env';
 
-/** Returns the code blocks below a heading of docs/deployment.md. */
-function readBlocks<Name extends string>(
+/** Returns the code blocks below a heading of docs/deployment.md, or of another page. */
+export function readBlocks<Name extends string>(
   heading: string,
   names: readonly Name[],
+  page = MANUAL,
 ): Record<Name, string> {
-  const sections = MANUAL.split(/^##+ /m);
+  const sections = page.split(/^#+ (?=[A-Z][^\n]*\n\n)/m);
   const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? '';
   const blocks = [...section.matchAll(/^```\w+\n(.*?)\n```/gms)].map(([, code]) => code);
   assert.equal(blocks.length, names.length, `"${heading}" must have the code blocks ${names}`);

@@ -23,6 +23,9 @@ export function tuneProcess(): void {
 
 function tuneCollector(): void {
   adaptHeapGrowth();
+  // Between two requests, no object has the shapes that the hot functions were compiled for. V8 would
+  // drop those shapes after two full collections, and with them the compiled code.
+  setFlagsFromString('--retain-maps-for-n-gc=1000000');
   // The limit that V8 chose during the start lasts until the next full collection, and would let
   // the heap grow fourfold. V8 adds `gc` only to the contexts that are created while its flag is set.
   setFlagsFromString('--expose-gc');

@@ -33,7 +33,7 @@ export type Operations = {
 
 export type Driver = Partial<Operations>;
 
-/** The number of completed jobs that a queue keeps for `call`. */
+/** The number of completed jobs that a queue keeps for `call`, unless more callers could miss theirs. */
 export const KEPT_RESULTS = 100;
 
 /** Fails a load whose write did not take effect, because it would look fast. */

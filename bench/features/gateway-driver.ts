@@ -51,7 +51,10 @@ export function useGateway(url: string, secret: string): Driver {
     work: (queue, count, onValue) =>
       startWorkers(call, queue, count, ({ value }) => void onValue(value)),
     async serve(queue, count) {
-      await call('queue.configure', { queue, keepCompleted: { count: KEPT_RESULTS } });
+      await call('queue.configure', {
+        queue,
+        keepCompleted: { count: Math.max(KEPT_RESULTS, 4 * count) },
+      });
       return await startWorkers(call, queue, count, ({ id, value }) => [{ id, value }]);
     },
     call: async (queue, value) =>

@@ -59,7 +59,7 @@ function useQueues(client: Raftmq.Client): Driver {
     },
     async serve(name, concurrency) {
       const queue = client.queue(name);
-      await queue.configure({ keepCompleted: { count: KEPT_RESULTS } });
+      await queue.configure({ keepCompleted: { count: Math.max(KEPT_RESULTS, 4 * concurrency) } });
       const worker = queue.work((job) => job.value, { concurrency });
       return () => worker.close();
     },

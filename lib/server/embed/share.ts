@@ -127,7 +127,7 @@ class SharedNode implements NodeControl {
 
   /**
    * A failure of its own node ends a caller's use, so a node that keeps failing ends each in turn. Only
-   * this loop holds flags, because one that outlasted it would mislead the other callers for good.
+   * this loop holds flags, because one that outlasted it would keep misleading the other callers.
    */
   async #use(run: RunNode): Promise<void> {
     const { signal } = this.#stopping;

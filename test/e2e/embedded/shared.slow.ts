@@ -118,7 +118,7 @@ test('when the node is killed, its caller gets the failure and another one takes
   t.like(await second.client.get('a', PATIENT), { value: 1 });
 });
 
-test('a caller that stops after the failure of its node leaves the next holder in peace', async (t) => {
+test('a caller that stops after the failure of its node causes no further takeover', async (t) => {
   const { common } = await planCluster(t);
   const start = () => startNode({ ...common, shared: true });
   const first = await start();

@@ -19,8 +19,11 @@ const COMMON = {
   child: ['streams/embed/node-main.js'],
   cli: ['lib/cli/run-command.js'],
   client: ['lib/client/client.js'],
-  // Most other commands need the last two modules, which would each take a file.
-  request: [...commands('request'), 'lib/cli/exit-codes.js', 'lib/cli/hide-from-git.js'],
+  // Most other commands need the last three modules, which would each take a file or load the database.
+  request: [
+    ...commands('request'),
+    ...['exit-codes', 'hide-from-git', 'processes'].map((it) => `lib/cli/${it}.js`),
+  ],
   node: ['streams/embed/run-embedded.js', 'streams/startup/run-member.js', ...SMALL],
   // These read a node's files, and would otherwise load the whole node and RxJS with its storage.
   tools: commands('doctor', 'log', 'restore'),

@@ -141,7 +141,6 @@ test('a flipped bit in a last batch that no seal follows either fails recovery o
 
 test('a corrupt length fails recovery at its offset without allocating that much memory', async (t) => {
   const files = await threeEntries(true);
-  const before = process.memoryUsage().arrayBuffers;
   // The batch size is 6 bytes at offset 28, and the size of its first record is 4 bytes at offset
   // 96.
   for (const [field, bytes] of [
@@ -149,14 +148,15 @@ test('a corrupt length fails recovery at its offset without allocating that much
     [96, 4],
   ] as const) {
     for (let bit = 0; bit < bytes * 8; bit += 1) {
+      const before = process.memoryUsage().arrayBuffers;
       const error = await expectRecoveryError(
         flipBit(files, FIRST, (2 * SECTOR_BYTES + field) * 8 + bit),
       );
       t.is(error.code, 'CORRUPT');
       t.regex(error.message, /000000000001\.wal at offset 1024/);
+      t.true(process.memoryUsage().arrayBuffers - before < 64 * 1024 * 1024);
     }
   }
-  t.true(process.memoryUsage().arrayBuffers - before < 64 * 1024 * 1024);
 });
 
 test('a damaged last batch is not treated as torn if part of its footer or any later data exists', async (t) => {

@@ -1,24 +1,22 @@
 /** Renders the pages of the reference that come from tables in the source, not from doc comments. */
 import { describeSettings } from '../../dist/config/descriptions.js';
 import { METRICS } from '../../dist/lib/util/metrics.js';
-
-function formatPage(title, summary, columns, rows) {
-  const formatRow = (cells) => `| ${cells.join(' | ')} |`;
-  const table = [columns, columns.map(() => '---'), ...rows].map(formatRow).join('\n');
-  const notice = '<!-- Generated from the source by `npm run docs -- api`. Do not edit. -->';
-  return `${notice}\n\n# ${title}\n\n${summary}\n\n${table}\n`;
-}
+import { renderCommandPages } from './command-pages.js';
+import { formatPage, formatTable } from './markdown.js';
+import { renderProtocolPages } from './protocol-pages.js';
 
 function formatSettings() {
   return formatPage(
     'Reference: settings',
     '[Configuring a node](../settings.md) explains how to set these, and which ones depend on each other.',
-    ['Setting', 'Default', 'Description'],
-    describeSettings().map(({ path, defaultValue, description, expected }) => [
-      `\`${path}\``,
-      defaultValue,
-      `${description} Allowed: ${expected}.`,
-    ]),
+    formatTable(
+      ['Setting', 'Default', 'Description'],
+      describeSettings().map(({ path, defaultValue, description, expected }) => [
+        `\`${path}\``,
+        defaultValue,
+        `${description} Allowed: ${expected}.`,
+      ]),
+    ),
   );
 }
 
@@ -27,10 +25,12 @@ function formatMetrics() {
     'Reference: metrics',
     'Names that end in `_total` are counters, those that end in `_duration_seconds` or `_delay_seconds` are histograms, and ' +
       'the others are gauges. [Monitoring](../monitoring.md#metrics) lists the values of the labels.',
-    ['Metric', 'Description'],
-    Object.keys(METRICS)
-      .sort()
-      .map((name) => [`\`${name}\``, METRICS[name]]),
+    formatTable(
+      ['Metric', 'Description'],
+      Object.keys(METRICS)
+        .sort()
+        .map((name) => [`\`${name}\``, METRICS[name]]),
+    ),
   );
 }
 
@@ -39,5 +39,7 @@ export function renderTables() {
   return new Map([
     ['settings.md', formatSettings()],
     ['metrics.md', formatMetrics()],
+    ...renderCommandPages(),
+    ...renderProtocolPages(),
   ]);
 }

@@ -7,6 +7,7 @@ import { hasCode, isTransient } from '../../client/common/error-policy.ts';
 import { WORKERS_PREFIX } from '../../storage/data-dir/file-names.ts';
 import { attempt } from '../../util/attempt.ts';
 import { wallNow } from '../../util/real-timers.ts';
+import { isRecent, isReportDue } from './crash-pacing.ts';
 import type { EmbeddedNode } from './embedded-node.ts';
 import type { NodeConnection } from './own-client.ts';
 import { LockedFile, OWN_FILES, WorkerFile } from './worker-file.ts';
@@ -14,12 +15,6 @@ import { LockedFile, OWN_FILES, WorkerFile } from './worker-file.ts';
 const POLL_MS = 250;
 /** A caller whose shared node runs elsewhere only looks whether it has taken over. */
 const IDLE_POLL_MS = 500;
-/**
- * A job may end each process that runs it, and systemd gives up after five starts in 10 s. So only the first
- * two crashes of a directory in that time are reported, each after its delay. If further fatal jobs are
- * ready, they end the process during the second delay, and count before the first one returns again.
- */
-const CRASHES = { periodMs: 10_000, delaysMs: [0, 400] };
 
 /** Records the workers of the caller, and reports those of other processes until the caller stops. */
 export function superviseWorkers(
@@ -43,26 +38,22 @@ export function superviseWorkers(
 /** Returns whether the directory had any files of other processes. */
 async function reportEnded(root: string, client: Client): Promise<boolean> {
   const now = wallNow();
-  const isRecent = (time: number): boolean => Math.abs(now - time) < CRASHES.periodMs;
   const names = (attempt(() => readdirSync(root)) ?? []).filter(
     (name) => name.startsWith(WORKERS_PREFIX) && !OWN_FILES.has(name),
   );
   const ended = names.flatMap((name) => {
     const stats = attempt(() => statSync(join(root, name)));
     // The process of a new, empty file is just about to lock it.
-    if (!stats || (stats.size === 0 && isRecent(stats.mtimeMs))) return [];
+    if (!stats || (stats.size === 0 && isRecent(stats.mtimeMs, now))) return [];
     const file = LockedFile.tryOpen(root, name);
     return file ? { file, ...file.readEnded(now) } : [];
   });
-  // Processes whose ends were noticed together count as one crash.
-  const crashes = new Set(ended.map(({ endedAt }) => endedAt).filter(isRecent));
-  const delayMs = CRASHES.delaysMs[Math.max(0, crashes.size - 1)] ?? Number.POSITIVE_INFINITY;
-  const isDue = Math.abs(now - Math.max(...crashes)) >= delayMs;
+  const endTimes = ended.map(({ endedAt }) => endedAt);
   const leases = ended.flatMap(({ leases }) => leases);
-  const isReported = isDue && (await expire(client, leases));
+  const isReported = isReportDue(endTimes, now) && (await expire(client, leases));
   for (const { file, leases, endedAt } of ended) {
     if (isReported && leases.length > 0) file.write([], endedAt);
-    file.close({ remove: leases.length === 0 && !isRecent(endedAt) });
+    file.close({ remove: leases.length === 0 && !isRecent(endedAt, now) });
   }
   return names.length > 0;
 }

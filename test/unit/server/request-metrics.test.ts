@@ -19,3 +19,11 @@ test('takes that a leader change or a restart interrupts do not count as errors'
     t.true(lines.includes(line), line);
   }
 });
+
+test('a get that goes through the log counts as a read', (t) => {
+  const { requests } = new ServiceMetrics();
+  requests.recordReply('put', { ok: true }, 1, 2);
+  requests.recordReply('get', { ok: true }, 1, 30);
+  requests.recordReply('get.logged', { ok: true }, 1, 500);
+  t.deepEqual([requests.read('write').count, requests.read('read').count], [2, 530]);
+});

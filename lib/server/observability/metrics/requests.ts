@@ -1,6 +1,7 @@
 import { MACHINE_OPERATIONS } from '../../../protocol/client/machine-operations.ts';
 import { findOperation, OPERATIONS } from '../../../protocol/client/operations.ts';
 import { ERROR_CODES, type ErrorReply, type Reply } from '../../../protocol/client/request.ts';
+import { LOGGED_GET } from '../../../protocol/client/sessions.ts';
 import type { StateMachine } from '../../../storage/state-machine.ts';
 import { SlowConsumerMetrics } from '../../../transport/slow-consumers.ts';
 import { Histogram, type HistogramData, type MetricValues } from '../../../util/metrics.ts';
@@ -12,6 +13,8 @@ import { EventLoopMetrics } from './event-loop.ts';
  */
 const OPS = [...Object.keys({ ...OPERATIONS, ...MACHINE_OPERATIONS }), 'other'];
 const OP_INDEXES: ReadonlyMap<string, number> = new Map(OPS.map((op, opIndex) => [op, opIndex]));
+/** A get that goes through the log is still a read to its caller. */
+const KINDS = OPS.map((op) => (op === LOGGED_GET ? 'read' : findOperation(op, true)?.kind));
 const RESULTS = ['ok', 'rejected', 'unknown'] as const;
 const CODE_LABELS = Object.keys(ERROR_CODES);
 
@@ -65,9 +68,7 @@ class RequestMetrics {
    * Returns the combined latency histogram of all writes or all reads, excluding rejected requests.
    */
   read(kind: 'write' | 'read'): HistogramData {
-    return Histogram.read(
-      this.#durations.filter((_, i) => findOperation(OPS[i] as string, true)?.kind === kind),
-    );
+    return Histogram.read(this.#durations.filter((_, i) => KINDS[i] === kind));
   }
 
   get metrics(): MetricValues {

@@ -6,7 +6,7 @@ import { createRequire } from 'node:module';
 import { isMainThread } from 'node:worker_threads';
 import type * as Zeromq from 'zeromq';
 import { createSocket, type SocketType } from '../../transport/create-socket.ts';
-import { RemoteSocket } from './thread/remote-socket.ts';
+import { CONTEXT_OPTIONS, RemoteSocket } from './thread/remote-socket.ts';
 
 // `import.meta.url` is undefined in a CommonJS bundle.
 const require = createRequire(import.meta.url ?? __filename);
@@ -18,7 +18,7 @@ export const importForTracers = (): Promise<unknown> => import('zeromq');
 /** In a worker thread, a lack of CURVE shows only when a socket is opened. */
 export const LACKS_CURVE: boolean = zeromq !== null && !zeromq.capability.curve;
 
-/** The context shared by all clients. The default one is limited to 1023 sockets. */
+/** The context shared by all clients. */
 let context: Zeromq.Context | null = null;
 
 export function openSocket<S extends Zeromq.Socket>(
@@ -26,6 +26,6 @@ export function openSocket<S extends Zeromq.Socket>(
   options: Partial<S>,
 ): S {
   if (!zeromq) return new RemoteSocket(require.resolve('zeromq'), type, options) as never;
-  context ??= new zeromq.Context({ blocky: false, maxSockets: 65_535 });
+  context ??= new zeromq.Context(CONTEXT_OPTIONS);
   return createSocket(zeromq[type] as unknown as SocketType<S>, context, options);
 }

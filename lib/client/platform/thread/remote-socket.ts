@@ -4,6 +4,8 @@ import { setTimeout } from '../../../util/real-timers.ts';
 import { hostSockets, type SocketCall, type SocketResult } from './socket-host.ts';
 import { spawnHelper } from './spawn-helper.ts';
 
+/** The options of a client's ZeroMQ context. The default context is limited to 1023 sockets. */
+export const CONTEXT_OPTIONS = { blocky: false, maxSockets: 65_535 };
 /** The pause before a process that could not start is replaced. */
 const RESTART_MS = 1000;
 
@@ -16,7 +18,8 @@ class SocketProcess {
   lastId = 0;
 
   constructor(zeromqPath: string) {
-    const args = `require(${JSON.stringify(zeromqPath)}), ${JSON.stringify(IGNORED_SIGNALS)}`;
+    const options = JSON.stringify({ ignoredSignals: IGNORED_SIGNALS, context: CONTEXT_OPTIONS });
+    const args = `require(${JSON.stringify(zeromqPath)}), ${options}`;
     this.#child = spawnHelper(['-e', `(${hostSockets})(${args})`], environmentWithoutSecret());
     let pauseMs = RESTART_MS;
     const onEnd = (reason: string) => setTimeout(() => this.#fail(reason), pauseMs);

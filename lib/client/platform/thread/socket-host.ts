@@ -2,16 +2,17 @@ import type * as Zeromq from 'zeromq';
 
 export type SocketCall = [call: number, socket: number, method: string, args: unknown[]];
 export type SocketResult = [call: number, value: unknown, error?: string];
+type HostOptions = { readonly ignoredSignals: readonly string[]; readonly context: object };
 
 /**
  * The program of the process that holds the sockets of a worker thread. It runs from its source text, so
  * that a bundled client needs no further file. It must therefore use nothing else of this package.
  */
-export function hostSockets(zeromq: typeof Zeromq, ignoredSignals: readonly string[]): void {
+export function hostSockets(zeromq: typeof Zeromq, options: HostOptions): void {
   process.title = 'raftmq sockets';
-  for (const signal of ignoredSignals) process.on(signal, () => {});
+  for (const signal of options.ignoredSignals) process.on(signal, () => {});
   process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'));
-  const context = new zeromq.Context({ blocky: false, maxSockets: 65_535 });
+  const context = new zeromq.Context(options.context);
   const sockets = new Map<number, Zeromq.Dealer>();
   process.on('message', ([call, id, method, args]: SocketCall) => {
     void Promise.try(async () => {

@@ -81,7 +81,7 @@ function remove(text: RegExp, unreleased: string, released = '', page = PAGE): r
   return findUnannounced(parsePage('p', page), parsePage('p', page.replace(text, '')), changelog);
 }
 
-test('a removed name must be in a code span of the unreleased entry, and needs no judgement', (t) => {
+test('a removed name must be in a code span of the newest entry, and needs no judgement', (t) => {
   const row = /.*key.*\n/;
   t.deepEqual(edit(row, ''), []);
   for (const entry of ['`job.key` is gone.', 'Use `id` for `key`.'])
@@ -99,7 +99,7 @@ test('a removed type stands for its members, and needs no mention if it was not 
 
 test('a removed setting must be named with its section', (t) => {
   const released = new Map([['settings: raft.heartbeat', 'A setting.']]);
-  const check = (entry: string) => findUnannounced(released, new Map(), `## Unreleased\n${entry}`);
+  const check = (entry: string) => findUnannounced(released, new Map(), `## 1.0.0\n${entry}`);
   t.deepEqual([check('`heartbeat`').length, check('`raft.heartbeat`').length], [1, 0]);
 });
 

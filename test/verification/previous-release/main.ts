@@ -64,7 +64,7 @@ function compareReferences(directory: string): void {
   for (const text of [...accepted, ...problems]) console.log(`${text}\n`);
   const unannounced = findUnannounced(released, current, readFileSync('CHANGELOG.md', 'utf8'));
   for (const name of unannounced)
-    console.log(`${name} is gone; restore it, or name it in the unreleased entry of CHANGELOG.md`);
+    console.log(`${name} is gone; restore it, or name it in the newest entry of CHANGELOG.md`);
   console.log(
     `${released.size} released names have ${changes.length} changes, of which ${accepted.length} are accepted, and ${unannounced.length} unannounced removals`,
   );

@@ -1,4 +1,4 @@
-/** A documented name of the last release may go only if the unreleased entry of the changelog has it. */
+/** A documented name of the last release may go only if the newest entry of the changelog has it. */
 import { NOT_EXPORTED, type Reference } from './api-reference.ts';
 
 /** Returns the word by which the changelog mentions a name: `retry` for `raftmq: Job.retry`. */
@@ -8,7 +8,7 @@ function toWord(name: string): string {
 }
 
 /**
- * Returns the removed names that no code span of the unreleased entry mentions. A removed type or
+ * Returns the removed names that no code span of the newest entry mentions. A removed type or
  * function stands for its members and parameters.
  */
 export function findUnannounced(
@@ -16,7 +16,7 @@ export function findUnannounced(
   current: Reference,
   changelog: string,
 ): readonly string[] {
-  const entry = changelog.split(/^## /m).find((it) => it.startsWith('Unreleased')) ?? '';
+  const [, entry = ''] = changelog.split(/^## /m);
   const code = entry.match(/`[^`]+`/g)?.join(' ') ?? '';
   const removed = [...released.keys()].filter((name) => !current.has(name));
   const hasRemovedOwner = (name: string): boolean =>

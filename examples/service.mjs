@@ -2,17 +2,16 @@ import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startNode } from 'raftmq/node';
 
-const { PORT = '8081', MEMBERS, ID, DASHBOARD } = process.env;
+const { DATA = '.raftmq', HOST = '127.0.0.1', PORT = '8081', MEMBERS, ID, DASHBOARD } = process.env;
 
-// Until the service has started, a signal just ends it. The handlers stay installed, because npm and
-// `node --watch` deliver Ctrl-C twice, and because the first process of a container has no default.
+// Until the service has started, a signal just ends it. The handlers stay installed, because npm
+// delivers Ctrl-C twice.
 let onSignal = () => process.exit(0);
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => onSignal());
 
-// In a new directory and without MEMBERS, the node is a cluster of its own. Replicas
-// authenticate each other with RAFTMQ_SECRET, which startNode reads.
+// In a new directory and without MEMBERS, the node is a cluster of its own.
 const node = await startNode({
-  data: '.raftmq',
+  data: DATA,
   shared: true,
   ...(MEMBERS && { members: JSON.parse(MEMBERS), autoJoin: true }),
   id: ID ? Number(ID) : undefined,
@@ -23,35 +22,34 @@ await node.ready;
 const emails = node.client.queue('emails');
 
 // Returning acknowledges a job. Throwing retries it after a delay, on any replica.
-emails.work(async ({ value, attempt, signal }) => {
-  console.log(`sending to ${value.to}, attempt ${attempt}`);
+async function send({ value: { to, subject }, attempt, signal }) {
   await sleep(500, undefined, { signal }); // This stands for the mail server.
-  if (value.to.startsWith('flaky') && attempt === 1) throw new Error('the mail server is busy');
-  console.log(`sent to ${value.to}`);
-});
+  if (subject === 'invoice' && attempt === 1) throw new Error('the mail server is busy');
+  console.log(`sent ${subject} to ${to} on attempt ${attempt}`);
+}
+emails.work(send, { concurrency: 8 });
 
-// The cluster stores this monthly job. Its key keeps it to one, however many replicas publish it.
-await emails.publish({ to: 'team@example.com' }, { key: 'digest', repeat: { cron: '0 8 1 * *' } });
+// The key keeps this monthly job to one, however many replicas publish it.
+const digest = { to: 'team@example.com', subject: 'digest' };
+await emails.publish(digest, { key: 'digest', repeat: { cron: '0 8 1 * *' } });
 
 // The lock lets only one replica at a time write the report.
 async function writeReport() {
-  const lock = await node.client.tryLock('report');
+  await using lock = await node.client.tryLock('report');
   if (lock === null) return [409, { error: 'a report is being written' }];
-  try {
-    await sleep(2000, undefined, { signal: lock.signal }); // This stands for the work.
-    const { acknowledged } = await emails.info();
-    return [200, { sent: acknowledged }];
-  } finally {
-    await lock.release();
-  }
+  await sleep(2000, undefined, { signal: lock.signal }); // This stands for the work.
+  return [200, { sent: (await emails.info()).acknowledged }];
 }
 
 async function handle({ method, url }) {
   const [path, query] = url.split('?');
-  const to = new URLSearchParams(query).get('to');
-  if (method === 'POST' && path === '/emails' && to) return [202, await emails.publish({ to })];
+  const { to, subject } = Object.fromEntries(new URLSearchParams(query));
+  if (method === 'POST' && path === '/emails' && to && subject) {
+    // The group keeps the emails to one address in order.
+    return [202, await emails.publish({ to, subject }, { group: to })];
+  }
   if (method === 'POST' && path === '/report') return await writeReport();
-  return [404, { error: 'use POST /emails?to=ADDRESS or POST /report' }];
+  return [404, { error: 'use POST /emails?to=ADDRESS&subject=TEXT or POST /report' }];
 }
 
 const server = createServer(async (request, response) => {
@@ -59,7 +57,7 @@ const server = createServer(async (request, response) => {
   response.writeHead(status, { 'content-type': 'application/json' });
   response.end(`${JSON.stringify(body)}\n`);
 });
-server.listen(PORT, '127.0.0.1', () => console.log(`node ${node.id} is listening on port ${PORT}`));
+server.listen(PORT, HOST, () => console.log(`node ${node.id} is listening on port ${PORT}`));
 
 await new Promise((resolve) => {
   onSignal = resolve;

@@ -3,7 +3,7 @@
 
     RAFTMQ_ENDPOINTS=tcp://127.0.0.1:7201 python3 lock.py
 
-docs/locks.md describes the states and the algorithm, which are those of the TypeScript library.
+docs/locks.md describes the guarantees and the algorithm, which are those of the TypeScript library.
 """
 
 import math

@@ -458,7 +458,8 @@ export class Client {
   }
 
   /**
-   * Acquires the distributed lock `name`. Waiters acquire it in order of arrival.
+   * Acquires the distributed lock `name`. Waiters acquire it in order of arrival. Each
+   * waiter, like each registration, counts against the setting `client.leases`.
    * @example
    * const lock = await client.lock('reports');
    * try {

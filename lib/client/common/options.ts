@@ -37,7 +37,8 @@ export type ClientOptions = {
   readonly keys?: string | undefined;
   /**
    * The default request timeout in milliseconds. If neither this option nor the request sets a
-   * timeout, requests also fail early once it is certain that the cluster has no quorum.
+   * timeout, requests also fail early once it is certain that the cluster has no quorum. For a
+   * publish, this timeout starts when its batch is sent, so that a bulk load can take longer.
    * @default 5000
    */
   readonly timeoutMs?: number | undefined;
@@ -72,6 +73,7 @@ export type ClientOptions = {
   readonly silenceMs?: number | undefined;
   /**
    * Whether to discover and connect to other members. If false, only `endpoints` are used.
+   * Otherwise the client prefers the leader, or its only endpoint for as long as that is ready.
    * @default true
    */
   readonly follow?: boolean | undefined;

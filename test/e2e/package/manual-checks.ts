@@ -1,5 +1,5 @@
 /** Follows the README and the tutorial as they are printed, including their fixed ports. */
-import { equal, ok } from 'node:assert/strict';
+import { deepEqual, equal, ok } from 'node:assert/strict';
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { Terminal } from './terminal.ts';
@@ -32,18 +32,36 @@ function prepare(root: string, tarball: string): void {
   copyFileSync(tarball, join(root, 'raftmq', basename(tarball)));
 }
 
-/** Types each `sh` block, and waits for the lines of the `text` block that follows it. */
+/** Returns the emails that the tutorial's service reports for each address, which is a group. */
+function findEmails(lines: readonly string[]): Map<string | undefined, string[]> {
+  const emails = lines.flatMap((line) => line.match(/sent \w+ to \S+ on attempt \d+/) ?? []);
+  return Map.groupBy(emails, (email) => email.split(' ')[3]);
+}
+
+/**
+ * Types each `sh` block, and waits for the lines of the `text` block that follows it. The emails to
+ * each address must also be sent once, and in the order that the block shows.
+ */
 export async function checkTutorial(root: string, tarball: string): Promise<void> {
   prepare(root, tarball);
   const blocks = readBlocks('docs/tutorial.md');
   const service = blocks.find(({ language }) => language === 'js');
   equal(service?.code, readFileSync('examples/service.mjs', 'utf8'));
   await using terminal = new Terminal(root);
+  let orderedGroups = 0;
   for (const block of blocks) {
     if (block.language === 'js') save(block, join(root, 'mailer'));
     else if (block.language === 'sh') await terminal.type(block.code);
-    else await terminal.expect(block.code.trim().split('\n'));
+    else {
+      const lines = block.code.trim().split('\n');
+      await terminal.expect(lines);
+      for (const [address, emails] of findEmails(lines)) {
+        deepEqual(findEmails(terminal.lines).get(address), emails);
+        if (emails.length > 1) orderedGroups++;
+      }
+    }
   }
+  equal(orderedGroups, 2, 'the tutorial shows the order of a group on one node and on three');
 }
 
 /**

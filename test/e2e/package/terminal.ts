@@ -47,6 +47,11 @@ export class Terminal {
     }
   }
 
+  /** The lines of output since the last call of `type`. */
+  get lines(): readonly string[] {
+    return this.#output.split('\n');
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     try {
       process.kill(-(this.#shell.pid as number), 'SIGKILL');

@@ -10,6 +10,7 @@ import type { FeatureEnvironment } from './environment.ts';
 export type WaitOptions = {
   /**
    * The TTL of the holder's lease in milliseconds: how long others wait for a holder that has died.
+   * It must be several times the latency of a write, or the call fails with `BAD_REQUEST`.
    * @default 10000
    */
   readonly ttlMs?: number | undefined;

@@ -45,13 +45,14 @@ const MONITOR_DELAY_MS = 20;
 const TAKEN = new Error('the lock is taken');
 
 /**
- * The life cycle of one call to `lock`, `tryLock` or `campaign`. docs/locks.md has the state table.
+ * The life cycle of one call to `lock`, `tryLock` or `campaign`.
  *
  *     ┌─► waiting ──► holding ──► lost
  *     └────┘  │          │
  *     rejoin  └──────────┴──────► released
  *
- * Both `lost` and `released` are final, and both remove the key from the queue.
+ * Both `lost` and `released` are final, and both remove the key from the queue. If the key or its
+ * lease ends, a waiter rejoins and the holder is `lost`. A permanent error releases a waiter.
  */
 export class Contender {
   /** Resolves with the lock, or with null if the contender does not wait and the lock is taken. */

@@ -53,7 +53,10 @@ export class Lock {
     return this.#entry.lease.signal;
   }
 
-  /** Releases the lock. It is safe to call more than once, and after the lock was lost. */
+  /**
+   * Releases the lock. It is safe to call more than once, and after the lock was lost. It waits for
+   * at most 5 s, after which the client keeps trying in the background.
+   */
   release(): Promise<void> {
     return this.#lifeCycle.release();
   }

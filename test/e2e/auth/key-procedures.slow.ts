@@ -13,7 +13,7 @@ import { processCluster, retryUntilDone } from '../support/cluster.ts';
 const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
 const WAIT = { timeoutMs: 60_000 };
 
-/** Follows "Enable authentication", and connects as the client. */
+/** Follows "Named keys" with a cluster key file, and connects as the client. */
 async function setUp(t: ExecutionContext, settings = {}) {
   const cwd = temporaryDirectory(t);
   const keys = join(cwd, 'keys');

@@ -1,6 +1,6 @@
 /** Checks how the deployment files and their pages handle the secret, without starting a node. */
 import { execFileSync } from 'node:child_process';
-import { cpSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
@@ -9,7 +9,7 @@ import { readBackupContainer, readStatefulSet, SECRET_REFERENCE } from '../kuber
 import { readBlocks } from '../package/manual-checks.ts';
 
 const MAIN = fileURLToPath(new URL('../../../lib/cli/main.js', import.meta.url));
-const PAGES = ['deployment', 'kubernetes', 'checklist', 'backup', 'membership'];
+const PAGES = readdirSync('docs').filter((name) => name.endsWith('.md'));
 
 /** Returns the lines of the manual that write deploy/.env, of which the first creates the secret. */
 function readWriters(): readonly string[] {
@@ -87,7 +87,7 @@ test('both manifests require the Secret that the manual creates', (t) => {
   }
 });
 
-test('no command of the pages for operators passes the secret as an argument', (t) => {
+test('no command of the manual passes the secret as an argument', (t) => {
   const argument = /--from-literal|(?:\b(?:sudo|env|runuser|ssh|sed)\b| -e )[^\n`]*RAFTMQ_SECRET=/;
-  for (const page of PAGES) t.notRegex(readFileSync(`docs/${page}.md`, 'utf8'), argument);
+  for (const page of PAGES) t.notRegex(readFileSync(`docs/${page}`, 'utf8'), argument);
 });

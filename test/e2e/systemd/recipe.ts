@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 
-const MANUAL = readFileSync('docs/deployment.md', 'utf8');
+const MANUAL = readFileSync('docs/systemd.md', 'utf8');
+const SECURITY = readFileSync('docs/security.md', 'utf8');
 export const SECRET_FILE = '/etc/raftmq.env';
 
-/** Returns the code blocks below a heading of docs/deployment.md, or of another page. */
+/** Returns the code blocks below a heading of docs/systemd.md, or of another page. */
 export function readBlocks<Name extends string>(
   heading: string,
   names: readonly Name[],
@@ -28,13 +29,14 @@ export const RECIPE = {
   ...readBlocks('Restarting a node', ['restart']),
   ...readBlocks('Restoring the cluster', ['moveData', 'restore']),
   ...readBlocks('Installing named keys', ['keySettings', 'installKeys']),
-  ...readBlocks('Changing the secret', ['chooseSecrets']),
-  ...readBlocks('A round under systemd', ['storeSecret', 'installUnits']),
+  ...readBlocks('Upgrading', ['installUnits']),
+  ...readBlocks('Changing the secret', ['storeSecret']),
+  ...readBlocks('Rotate the secret', ['chooseSecrets'], SECURITY),
 };
 
-/** The commands with which the rounds of "Changing the secret" begin. */
-export const ROUNDS: readonly string[] = MANUAL.match(/(?<=^\| \d \| `)export [^`]+/gm) ?? [];
-assert.equal(ROUNDS.length, 3, '"Changing the secret" must have a table of three rounds');
+/** The commands with which the rounds of "Rotate the secret" begin. */
+export const ROUNDS: readonly string[] = SECURITY.match(/(?<=^\| \d \| `)export [^`]+/gm) ?? [];
+assert.equal(ROUNDS.length, 3, '"Rotate the secret" must have a table of three rounds');
 
 /** The start of an operator's session, on a host that may not have the secret yet. */
 export const LOGIN = `if [ -e ${SECRET_FILE} ]; then ${RECIPE.loadSecret}; fi`;

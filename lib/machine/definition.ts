@@ -11,7 +11,10 @@ export type Context = {
   readonly version: number;
   /** Returns a number in [0, 1). It is seeded by the cluster ID and the index, and is predictable. */
   random(): number;
-  /** Sets or moves a replicated timer, which calls `onTimer` once after at least `ms`. */
+  /**
+   * Sets or moves a replicated timer, which calls `onTimer` once after at least `ms`. It throws
+   * unless `ms` is from 0 to 2^45. A `Rejection` discards the command's changes to timers.
+   */
   after(key: string, ms: number): void;
   /** Cancels a timer, if it is set. */
   cancel(key: string): void;
@@ -67,7 +70,7 @@ export type Machine<State, Commands, Queries, OldState = State> = {
    * @default 1
    */
   version?: number;
-  /** Creates the state of a new cluster. */
+  /** Creates the state of a new cluster, in the shape of `version`. It must be under 1 MiB. */
   initial(): State;
   /** Each command changes the state in place and returns a result, or throws a `Rejection`. */
   commands: Commands;
@@ -84,7 +87,7 @@ export type Machine<State, Commands, Queries, OldState = State> = {
   };
   /** Runs like a command when a timer that `context.after` has set is due. */
   onTimer?(state: State, key: string, context: Context): void;
-  /** Converts the state to version `to` from the version before it. */
+  /** Converts the state to version `to` from the one before, in place or by returning it. */
   // biome-ignore lint/suspicious/noConfusingVoidType: an upgrade in place need not return anything.
   upgrade?(state: OldState, to: number): State | void;
 };

@@ -7,12 +7,15 @@ import type { BuiltInHooks, ClusterTime, StateMachineHooks } from './state-machi
 /**
  * The replicated state machine: a deterministic function of the log. The key-value database is one
  * implementation, and applications can embed their own. All methods are called from one thread,
- * never concurrently.
+ * never concurrently. An exception in `check` or `read` rejects that request, and one in `apply` or
+ * `install` stops the node. After one in `copy`, the node keeps its log and tries again later.
  */
 export interface StateMachine extends StateMachineHooks {
   /**
    * Identifies a custom state machine. Nodes whose names differ cannot be members of one cluster,
-   * and a data directory opens only with the name that it was created with.
+   * and a data directory opens only with the name that it was created with. You can add a name in a
+   * rolling restart, which must finish before you add nodes. To change or remove it, stop all nodes
+   * and delete `machine` from each `identity.json`.
    */
   readonly machineName?: string | undefined;
   /** The highest version of the machine's logic that this code implements. */

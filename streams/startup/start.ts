@@ -82,7 +82,8 @@ export async function replicate<State, Commands, Queries>(
 
 /**
  * Starts one node of a cluster on the main thread. Locks its data directory, recovers the log and the
- * state machine, opens the sockets, and runs until the node is stopped or fails.
+ * state machine, opens the sockets, and runs until the node is stopped or fails. LMDB leaves the
+ * descriptor of the built-in database inheritable, so your child processes can write to that file.
  *
  * @param openStateMachine a custom state machine, as a function or as the URL of a module that
  * exports it as `openStateMachine`. The `threaded` runtime requires a URL. If omitted, the node

@@ -15,7 +15,8 @@ import { checkOptions } from './validate.ts';
 export type CommandOptions = RequestOptions & {
   /**
    * An idempotency key. For one hour, a call of the same command with the same key returns the first
-   * result instead of running again, whichever process makes it.
+   * result instead of running again, whichever process makes it. A rejected command runs
+   * again.
    */
   readonly once?: string | undefined;
   /** Rejects the command with `STALE_TERM` unless it is logged in this term. */

@@ -500,7 +500,8 @@ browserTest(
   'with the error handler of the manual, every other button works or says why',
   async (t) => {
     const { queue, origin, serverAdapter, take } = await startBoard(t);
-    const recipe = readBlocks('docs/bull-board.md')[0]?.code ?? '';
+    const blocks = readBlocks('docs/integrations.md');
+    const recipe = blocks.find(({ code }) => code.includes('RaftmqAdapter'))?.code ?? '';
     const statement = `${/^serverAdapter\.setErrorHandler.*/m.exec(recipe)?.[0]}`;
     new Function('serverAdapter', statement)(serverAdapter);
     for (const n of range(2)) await queue.publish(n);

@@ -245,7 +245,9 @@ test('stop warns once about a lock that it cannot free without a majority', asyn
 });
 
 test("the manual's jobs.mjs exits when its node is killed, although rejections are only logged", async (t) => {
-  const recipe = readBlocks('docs/processes.md').find(({ code }) => code.includes('NEXT_PHASE'));
+  const recipe = readBlocks('docs/embedded-nodes.md').find(({ code }) =>
+    code.includes('NEXT_PHASE'),
+  );
   const code = `
     process.env.DATA_DIR = ${JSON.stringify(temporaryDirectory(t))};
     process.on('unhandledRejection', console.error);

@@ -1,4 +1,4 @@
-/** Follows the remedies of docs/deploying-state-machines.md and of the error messages, word for word. */
+/** Follows the remedies of docs/state-machines.md and of the error messages, word for word. */
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -40,10 +40,11 @@ void main();
 export async function checkBullBoard(project: Project): Promise<void> {
   const isInstalled = (name: string) => existsSync(join(project.path, 'node_modules', name));
   ok(!isInstalled('@bull-board'), 'raftmq has installed its optional peer dependency');
-  const page = readFileSync(join(project.packagePath, 'docs/bull-board.md'), 'utf8');
-  await project.install(...`${/`npm install (.*?)`/.exec(page)?.[1]} @types/express`.split(' '));
+  const page = readFileSync(join(project.packagePath, 'docs/integrations.md'), 'utf8');
+  const section = page.slice(page.indexOf('\n## Bull Board\n'));
+  await project.install(...`${/`npm install (.*?)`/.exec(section)?.[1]} @types/express`.split(' '));
   ok(!isInstalled('bullmq'), 'the adapter must be tested without BullMQ');
-  const program = completeProgram(findCodeBlocks('bull-board.md', page)[0]?.code ?? '');
+  const program = completeProgram(findCodeBlocks('integrations.md', section)[0]?.code ?? '');
   const run = (...args: string[]) => project.spawn(project.node, args).succeeded();
   const sources = ['board.mts', 'board.cts'];
   for (const file of sources) writeFileSync(join(project.path, file), program);

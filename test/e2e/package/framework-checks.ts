@@ -1,4 +1,4 @@
-/** Runs the module of docs/processes.md under frameworks that load it more than once. */
+/** Runs the module of docs/embedded-nodes.md under frameworks that load it more than once. */
 import { deepEqual, doesNotMatch, equal, ok, rejects } from 'node:assert/strict';
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

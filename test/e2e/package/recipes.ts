@@ -1,4 +1,4 @@
-/** Prepares a project to run the programs of docs/processes.md, and inspects their node. */
+/** Prepares a project to run the recipes of docs/embedded-nodes.md, and inspects their node. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '../../../lib/util/free-ports.ts';
@@ -19,7 +19,9 @@ export async function prepareRecipes(project: Project): Promise<Service> {
   await project.stopAll();
   const DATA_DIR = join(project.path, '.raftmq');
   rmSync(DATA_DIR, { recursive: true, force: true, maxRetries: 5 });
-  for (const block of readBlocks('docs/processes.md')) save(block, project.path);
+  // The page's other blocks are TypeScript, and test/e2e/manual/examples.slow.ts runs them.
+  const recipes = readBlocks('docs/embedded-nodes.md').filter(({ language }) => language === 'js');
+  for (const block of recipes) save(block, project.path);
   const [port] = await freePorts(1);
   return { url: `http://127.0.0.1:${port}`, env: { PORT: `${port}`, NO_COLOR: '1', DATA_DIR } };
 }

@@ -5,11 +5,16 @@ import type { Inlined } from '../../util/inlined.ts';
 /**
  * Error codes that the client generates itself, in addition to those that nodes return.
  *
- * - `UNREACHABLE`: no node could be reached before the deadline, so the request was never sent.
- * - `CONNECTION_LOST`: the request was sent, but the connection closed before the reply arrived.
- * - `TOO_MANY_PENDING`: the client has reached its limit on pending requests.
- * - `CLOSED`: the client was closed. The outcome is `unknown` if the request had been sent.
- * - `ABORTED`: the request's `signal` was aborted. The outcome is as for `CLOSED`.
+ * - `UNREACHABLE` (rejected): No node could be reached before the deadline. Check the endpoints,
+ *   and that the cluster is running.
+ * - `CONNECTION_LOST` (unknown): The connection closed before the reply to a write without a
+ *   session arrived. Check whether the write took effect.
+ * - `TOO_MANY_PENDING` (rejected): The client has reached `pendingMax` or `pendingBytesMax`. Await
+ *   some requests first, or raise the limit.
+ * - `CLOSED` (unknown if sent): The client was closed. Await requests before you close it.
+ * - `ABORTED` (unknown if sent): The request's `signal` was aborted.
+ * - `TIMEOUT` (rejected): The request waited behind earlier ones, for its session, or for a key
+ *   that kept changing. Send fewer at once, run `raftmq health`, or raise `timeoutMs`.
  */
 export type ClientErrorCode = Inlined<
   'UNREACHABLE' | 'CONNECTION_LOST' | 'TOO_MANY_PENDING' | 'CLOSED' | 'ABORTED'

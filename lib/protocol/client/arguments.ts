@@ -83,7 +83,7 @@ const UINT: ArgumentType<number> = {
   },
 };
 
-const ARGUMENT_TYPES: {
+export const ARGUMENT_TYPES: {
   readonly [Type in keyof ArgumentValues]: ArgumentType<ArgumentValues[Type]>;
 } = {
   key: { expected: 'a string (msgpack str, UTF-8)', read: readKey },

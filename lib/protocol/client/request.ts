@@ -68,32 +68,75 @@ export type ErrorReply = Inlined<{
 
 export type LeaderAddress = Inlined<{ readonly id: number; readonly client: string }>;
 
-/** Maps each error code to its outcome, which says whether the request may have taken effect. */
+/** The outcome of each error code. Its comment gives docs/api/errors.md a cause, then a remedy. */
 export const ERROR_CODES = {
+  /** The frame is not a request, or an argument is missing, unknown or invalid. Correct it. */
   BAD_REQUEST: 'rejected',
+  /** The cluster has no such operation. Correct the name, or upgrade the cluster. */
   UNKNOWN_OP: 'rejected',
+  /** A request exceeds a limit. Split it, or for a value raise `client.valueBytes` everywhere. */
   TOO_LARGE: 'rejected',
+  /** The client's role is too low, or its key was revoked. Use another key, or change the role. */
   UNAUTHORIZED: 'rejected',
+  /** Leadership has moved to the node in `leader`. Retry on that node. */
   NOT_LEADER: 'rejected',
+  /** An election is in progress, or there is no quorum. Retry soon, preferably on another node. */
   NO_LEADER: 'rejected',
+  /**
+   * The node has too many requests or unread replies, or is reclaiming space. Read your replies,
+   * and back off. If the reply names a setting in `limit`, raise that instead.
+   */
   BUSY: 'rejected',
+  /** A leadership transfer is in progress. Retry soon. */
   TRANSFERRING: 'rejected',
+  /** The node is shutting down. Retry on another node. */
   SHUTTING_DOWN: 'rejected',
+  /**
+   * The session does not exist, but an earlier attempt may have taken effect. Open a new session,
+   * and use it only for writes that were never sent.
+   */
   SESSION_EXPIRED: 'rejected',
+  /** The lease does not exist. Grant a new one. */
   LEASE_EXPIRED: 'rejected',
+  /**
+   * The changes after `since` are not retained, or a restore has skipped that revision. Read the
+   * keys with `range`, and continue from its `at`.
+   */
   COMPACTED: 'rejected',
+  /** Another membership change is in progress. Retry when it has finished. */
   CONFIG_IN_PROGRESS: 'rejected',
+  /** The node that the request names is not a member, or not a voter. Check `members`. */
   NOT_A_MEMBER: 'rejected',
+  /**
+   * The node is starting, is installing a snapshot or cannot use the client's key file, or a
+   * membership change needs a node that is unreachable or behind. Retry soon, or on another node.
+   */
   NOT_READY: 'rejected',
+  /** The request has the ID of another cluster. Check the endpoints, and read the state again. */
   OTHER_HISTORY: 'rejected',
+  /** The node threw an exception, and logged it as `request.failed`. Report the bug. */
   INTERNAL_ERROR: 'rejected',
+  /** The quota or a disk is full. Delete keys or jobs, raise the quota, or free up disk space. */
   NO_SPACE: 'rejected',
+  /** The queue has reached `maxBytes`. Wait for its workers, remove dead letters, or raise it. */
   QUEUE_FULL: 'rejected',
+  /** A `txn` acknowledges a job that its claim has lost. Discard the result of the job. */
   JOB_LOST: 'rejected',
+  /** The awaited job is a dead letter. Retry the job, or handle the reason in the message. */
   JOB_FAILED: 'rejected',
+  /** The awaited job or its result is not stored. Set or raise the queue's `keepCompleted`. */
   NO_RESULT: 'rejected',
+  /**
+   * The request did not complete in time, or its reply was discarded. Retry a read, or a write in a
+   * session. Check whether any other write took effect.
+   */
   TIMEOUT: 'unknown',
+  /** The leader stepped down or became unreachable during the request. Act as for `TIMEOUT`. */
   LEADERSHIP_LOST: 'unknown',
+  /**
+   * A custom state machine applied the write, but threw an exception or returned a reply that
+   * cannot be sent. Correct the state machine, and do not retry.
+   */
   FAILED: 'unknown',
 } as const satisfies Record<string, RequestOutcome>;
 

@@ -124,6 +124,22 @@ print(msgpack.unpackb(socket.recv())["value"], z85.decode(public).hex())`;
   t.deepEqual([value, (await run(READER))[0], READER], ['b', 'b', `${key}${publicKey}`]);
 });
 
+python('the programs in docs/protocol.md send requests and receive events', async (t) => {
+  const { client, endpoint, events } = await startNode(t, 'none');
+  const run = (documented: string, actual: string) => {
+    const block = readBlocks('docs/protocol.md').find(({ code }) => code.includes(documented));
+    return start(t, null, PYTHON, '-uc', block?.code.replace(documented, actual) ?? '');
+  };
+  const { stdout } = await run('tcp://127.0.0.1:7201', endpoint).finish();
+  t.regex(stdout, /^\{'id': 1, 'ok': True, 'rev': 1, 'index': \d+\}$/m);
+  t.regex(stdout, /^\{'id': 2, 'ok': True, 'found': False, 'at': [01]\}$/m);
+
+  let printed = '';
+  run('tcp://127.0.0.1:7301', events).child.stdout.on('data', (text) => (printed += text));
+  await eventually(async () => (await client.put('orders/1', 5)) && printed.includes('\n'));
+  t.regex(printed, /^kv\.orders\/1 \{.*'value': 5/);
+});
+
 python('the Python examples have the role of their secret', async (t) => {
   const { endpoint, events } = await startNode(t);
   const run = (secret: string, name: string, ...argv: string[]) =>

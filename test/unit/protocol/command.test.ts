@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { CHANGES_MAX } from '../../../lib/protocol/client/arguments.ts';
 import {
@@ -7,9 +6,7 @@ import {
   parseCommand,
   parseMembershipChanges,
 } from '../../../lib/protocol/client/command.ts';
-import { MACHINE_OPERATIONS } from '../../../lib/protocol/client/machine-operations.ts';
 import { OPERATIONS, type OperationSpec } from '../../../lib/protocol/client/operations.ts';
-import { READ_OPTIONS } from '../../../lib/protocol/client/read-options.ts';
 import {
   decodeRequest,
   type ErrorCode,
@@ -19,7 +16,6 @@ import {
 } from '../../../lib/protocol/client/request.ts';
 import { pack } from '../../../lib/protocol/msgpack/encode.ts';
 import { Raw } from '../../../lib/protocol/msgpack/raw.ts';
-import { PREVIOUS_VERSION } from '../../../lib/raft/membership/cluster-version.ts';
 
 const limits = { valueBytes: 1000 };
 
@@ -429,63 +425,6 @@ test('a nil selector is rejected on arrival, and counts as omitted in a log entr
     t.regex((parse(op, args) as ErrorReply).message, /is nil, which would widen the request/);
     t.like(parseCommand(decodeRequest(encodeRequest(1, op, args)) as Request), { op });
   }
-});
-
-/** The manual names only the cluster versions that are newer than that of the previous release. */
-const isNew = (since = 1): boolean => since > PREVIOUS_VERSION;
-const protocolDoc = readFileSync('docs/protocol.md', 'utf8');
-
-/** Maps each operation in the table of docs/protocol.md to its arguments cell. */
-function readOperationsTable(): ReadonlyMap<string, string> {
-  const section = protocolDoc.split(/^## /m).find((part) => part.startsWith('Operations\n')) ?? '';
-  const [table = ''] = section.split(/^### /m);
-  const rows = table.split('\n').filter((line) => line.startsWith('| `'));
-  return new Map(
-    rows.flatMap((row) => {
-      const [, names = '', args = ''] = row.split(' | ').length > 1 ? row.split('|') : [];
-      return [...names.matchAll(/`([^`]+)`/g)].map(([, name = '']) => [name, args] as const);
-    }),
-  );
-}
-
-/**
- * Parses an arguments cell into items such as `key` and `lease? since 3`, ignoring nested fields.
- */
-function parseArgumentsCell(cell: string): readonly string[] {
-  const [, listed = ''] = /`([^`]+)`/.exec(cell) ?? [];
-  const later = new Map(
-    [...cell.matchAll(/`(\w+)` since version (\d+)/g)].map(([, name, since]) => [name, since]),
-  );
-  const names = listed.replace(/: (?:\{[^}]*\}|\[[^\]]*\])/g, '').split(', ');
-  return names.filter(Boolean).map((name) => {
-    const since = later.get(name.replace('?', ''));
-    return since === undefined ? name : `${name} since ${since}`;
-  });
-}
-
-test('the table of operations in docs/protocol.md matches OPERATIONS', (t) => {
-  const rows = readOperationsTable();
-  for (const [name, operation] of Object.entries(OPERATIONS) as [string, OperationSpec][]) {
-    const { args, kind, since } = operation;
-    const ownArguments = Object.entries(args).filter(([argument]) => !(argument in READ_OPTIONS));
-    const written = ownArguments.map(
-      ([argument, { optional }]) => `${argument}${optional ? '?' : ''}`,
-    );
-    const later = isNew(since) ? ` (since version ${since})` : '';
-    const line = `| \`${name}\`${later} | \`${written.join(', ')}\` | (its result) |`;
-    const cell = rows.get(name);
-    if (cell === undefined) return t.fail(`docs/protocol.md lacks under Operations: ${line}`);
-    const expected = ownArguments.map(
-      ([, spec], i) => written[i] + (isNew(spec.since) ? ` since ${spec.since}` : ''),
-    );
-    t.deepEqual(parseArgumentsCell(cell), expected, name);
-    t.is(protocolDoc.includes(`\`${name}\` (since version ${since})`), isNew(since), name);
-    t.is(cell.includes('read options'), kind === 'read', name);
-  }
-  t.deepEqual(
-    [...rows.keys()].sort(),
-    Object.keys({ ...OPERATIONS, ...MACHINE_OPERATIONS }).sort(),
-  );
 });
 
 test('only the original operations have version 1, so replicas do not diverge during an upgrade', (t) => {

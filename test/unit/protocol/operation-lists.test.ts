@@ -1,14 +1,7 @@
-import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import test from 'ava';
-import { MACHINE_OPERATIONS } from '../../../lib/protocol/client/machine-operations.ts';
-import {
-  findOperation,
-  OPERATIONS,
-  type OperationSpec,
-  takesSessionSeq,
-} from '../../../lib/protocol/client/operations.ts';
-
-const NAMES = Object.keys({ ...OPERATIONS, ...MACHINE_OPERATIONS }).sort();
+import { OPERATIONS, type OperationSpec } from '../../../lib/protocol/client/operations.ts';
 
 function listNames(matches: (operation: OperationSpec) => boolean): readonly string[] {
   return Object.entries<OperationSpec>(OPERATIONS)
@@ -17,69 +10,22 @@ function listNames(matches: (operation: OperationSpec) => boolean): readonly str
     .sort();
 }
 
-/** Returns the operations that the first group of `sentence` lists. `queue.*` stands for several. */
-function readList(page: string, sentence: RegExp): readonly string[] {
-  const [, list = ''] = sentence.exec(readFileSync(page, 'utf8').replaceAll('\n', ' ')) ?? [];
-  return [...list.matchAll(/`([^`]+)`/g)]
-    .flatMap(([, name = '']) =>
-      name.endsWith('*') ? NAMES.filter((other) => other.startsWith(name.slice(0, -1))) : name,
-    )
-    .sort();
-}
+const importScript = (name: string) => import(pathToFileURL(resolve('scripts/api', name)).href);
 
-test('docs/protocol.md lists the writes that a session deduplicates', (t) => {
-  t.deepEqual(
-    readList('docs/protocol.md', /The writes are (.*?)\. /),
-    NAMES.filter((name) => takesSessionSeq(name, true)),
-  );
-});
-
-test('docs/protocol.md lists the reads that accept read options', (t) => {
-  t.deepEqual(
-    readList('docs/protocol.md', /## Read consistency (.*?) accept these read options/),
-    listNames(({ kind }) => kind === 'read'),
-  );
-});
-
-test('docs/library.md lists the operations that a raw request does not retry', (t) => {
-  t.deepEqual(
-    readList('docs/library.md', /may have its own (.*?), so `request` does not retry/),
-    NAMES.filter((name) => findOperation(name) === undefined),
-  );
-});
-
-test('docs/protocol.md lists the steps of a transaction', (t) => {
-  t.deepEqual(
-    readList('docs/protocol.md', /A step is a map with an `op` of (.*?), and that operation/),
-    listNames(({ isStep }) => isStep === true),
-  );
-});
-
-test('docs/protocol.md lists the reads whose quorum a client can confirm', (t) => {
-  t.deepEqual(
-    readList('docs/protocol.md', /in parallel with a (.*?):/),
-    listNames(({ acceptsQuorum }) => acceptsQuorum),
-  );
-});
-
-test('docs/protocol.md lists the operations that have reserved places on a busy node', (t) => {
-  t.deepEqual(
-    readList('docs/protocol.md', /places are reserved for (.*?) \|/),
-    listNames(({ usesReserve }) => usesReserve),
-  );
-});
-
-test('docs/disk-space.md lists the writes that a full disk rejects and accepts', (t) => {
-  const rejected = /Rejected at the limit:(.*?)\. The same goes for a `txn`/;
-  const conditional = ['lease.grant', 'txn'];
-  t.deepEqual(
-    [...readList('docs/disk-space.md', rejected), ...conditional].sort(),
-    listNames(({ mayGrow }) => mayGrow),
-  );
-  t.deepEqual(
-    readList('docs/disk-space.md', /Accepted at the limit:(.*?)\. So are `lease\.grant`/),
-    listNames(({ kind, mayGrow }) => kind === 'write' && !mayGrow),
-  );
+test('the generator of docs/api/operations.md rejects descriptions that do not match the source', async (t) => {
+  const { formatOperations } = await importScript('operations-page.js');
+  const { DESCRIPTIONS } = await importScript('operation-descriptions.js');
+  const { put, ...others } = DESCRIPTIONS;
+  t.notThrows(() => formatOperations(DESCRIPTIONS));
+  for (const [added, message] of [
+    [{}, /lacks put/],
+    [{ put, set: put }, /unknown operations: set/],
+    [{ put: { ...put, args: { ttlMs: '' } } }, /unknown arguments of put: ttlMs/],
+    [{ put: { ...put, fields: { revision: '' } } }, /unknown fields of put: revision/],
+    [{ put, page: { summary: '' } }, /page needs a result/],
+  ] as const) {
+    t.throws(() => formatOperations({ ...others, ...added }), { message });
+  }
 });
 
 test('only the ten reserved operations of the first release override a state machine', (t) => {

@@ -5,19 +5,20 @@ import { NAMESPACE } from '../../kubernetes/manifest.ts';
 import { GUEST_TIMEOUT_MS } from '../guest.ts';
 
 const ENDPOINT = `tcp://raftmq-client.${NAMESPACE}.svc:7201`;
-const PAUSE_MS = 250;
 
 /** A client that places one order after another, each as a key and as a job. No write may fail. */
 export class Application {
   /** The orders 1 to this number are acknowledged. */
   count: number;
   readonly #client: Client;
+  readonly #pauseMs: number;
   #writing: Promise<void> = Promise.resolve();
   #isPaused = true;
   #slowestMs = 0;
 
-  constructor(secret: string, count = 0) {
+  constructor(secret: string, pauseMs: number, count: number) {
     this.count = count;
+    this.#pauseMs = pauseMs;
     this.#client = connect({ endpoints: [ENDPOINT], secret, timeoutMs: GUEST_TIMEOUT_MS });
   }
 
@@ -49,7 +50,7 @@ export class Application {
   }
 
   async #write(): Promise<void> {
-    for (; !this.#isPaused; await sleep(PAUSE_MS)) {
+    for (; !this.#isPaused; await sleep(this.#pauseMs)) {
       const [number, startedAt] = [this.count + 1, performance.now()];
       await this.#client.put(`orders/${number}`, number);
       await this.#client.queue('orders').publish(number);

@@ -18,11 +18,17 @@ const VERSIONS =
   'echo "$(kubelet --version), containerd $(containerd --version | cut -d " " -f 3)"';
 const DESCRIBE = `set +e; kubectl get pods,pvc -o wide; kubectl events | tail -n 30
   kubectl logs -l app.kubernetes.io/name=raftmq --prefix --tail 15; tail -n 15 pod-*.log; true`;
-/** Under emulation, a pod that starts delays the heartbeats and the probes of the others. */
-const SLOW_TIMING = [
-  '- { name: RAFTMQ_RAFT__ELECTION, value: "3000,6000" }',
-  '- { name: RAFTMQ_RAFT__HEARTBEAT, value: "500" }',
+/**
+ * Under emulation, a pod that starts delays the heartbeats and the probes of the others. Code that V8
+ * generates would have to be translated again after each change.
+ */
+const EMULATION_VARIABLES = [
+  '- { name: RAFTMQ_RAFT__ELECTION, value: "6000,12000" }',
+  '- { name: RAFTMQ_RAFT__HEARTBEAT, value: "1000" }',
+  '- { name: NODE_OPTIONS, value: --jitless }',
 ];
+/** Four orders a second are more than three emulated nodes can serve on two cores. */
+const PAUSES_MS = { native: 250, emulated: 5000 };
 
 async function startControlPlane({ directory, kubernetes }: RunOptions): Promise<ControlPlane> {
   const cluster = new ControlPlane(join(directory, 'control-plane'), kubernetes as string);
@@ -35,7 +41,8 @@ async function startControlPlane({ directory, kubernetes }: RunOptions): Promise
 }
 
 async function relaxTiming(cluster: ControlPlane): Promise<void> {
-  await cluster.run(editStatefulSet('env:', ['env:', ...SLOW_TIMING].join(`\\n${' '.repeat(12)}`)));
+  const variables = ['env:', ...EMULATION_VARIABLES].join(`\\n${' '.repeat(12)}`);
+  await cluster.run(editStatefulSet('env:', variables));
   for (const name of ['periodSeconds', 'timeoutSeconds']) {
     await cluster.run(editStatefulSet(`${name}: .*`, `${name}: 20`));
   }
@@ -64,7 +71,8 @@ async function runSteps(options: RunOptions, cluster: ControlPlane): Promise<voi
   console.log('the scheduler places the nodes on three hosts, also after a restore');
   await checkPlacement(cluster);
   const worker = options.usesStandIn ? startStandIn(cluster) : startGuest(options, cluster);
-  const context: Context = { cluster, enlargeVolume: await worker };
+  const pauseMs = options.usesStandIn || options.usesKvm ? PAUSES_MS.native : PAUSES_MS.emulated;
+  const context: Context = { cluster, enlargeVolume: await worker, pauseMs };
   for (const [title, step] of Object.entries(KUBERNETES_STEPS)) {
     console.log(title);
     console.log(`  ${await step(context)}`);

@@ -10,6 +10,8 @@ import type { EnlargeVolume } from './storage.ts';
 export type Context = {
   readonly cluster: ControlPlane;
   readonly enlargeVolume: EnlargeVolume;
+  /** The time between two orders of the application. */
+  readonly pauseMs: number;
   application?: Application;
   /** The file, and the numbers of acknowledged orders before and after it was made. */
   backup?: { readonly file: string; readonly min: number; readonly max: number };
@@ -44,7 +46,7 @@ async function startApplication(context: Context, count = 0): Promise<Applicatio
   const secret = await context.cluster.run(
     "kubectl get secret raftmq-write -o 'jsonpath={.data.secret}' | base64 -d",
   );
-  context.application = new Application(secret, count);
+  context.application = new Application(secret, context.pauseMs, count);
   return context.application;
 }
 

@@ -130,7 +130,10 @@ export function reportLinks(link$: Observable<LinkEvent>): Observable<Input> {
   );
 }
 
-function createDropLogger(context: RaftContext, event: string): (reason: string) => null {
+function createDropLogger(
+  context: RaftContext,
+  event: 'mail.refused' | 'beat.refused',
+): (reason: string) => null {
   const logger = rateLimited(context.logger, { by: ['reason'] });
   return (reason) => {
     logger.warn(event, { reason });

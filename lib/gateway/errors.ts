@@ -4,7 +4,7 @@ import { ConfigError } from '../util/errors.ts';
 type Code = ClientErrorReply['code'];
 
 /** The status of a rejection. Any other code is a condition of the cluster, and gets 503. */
-const STATUSES: Readonly<Partial<Record<Code, number>>> = {
+export const STATUSES: Readonly<Partial<Record<Code, number>>> = {
   BAD_REQUEST: 400,
   UNAUTHORIZED: 403,
   UNKNOWN_OP: 404,

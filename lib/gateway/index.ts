@@ -36,7 +36,8 @@ export type HttpHandler = {
 const LOG_CONFIG = { log: { level: 'info', format: 'pretty' } } as const;
 
 /**
- * Creates a handler that offers keys, queues and channels to the holders of tokens.
+ * Creates a handler that offers keys, queues and channels to the holders of tokens. It has no
+ * `/livez` or `/readyz`. The client needs the role `write`, and `rawValues` for `?typed` to be exact.
  * @throws {ConfigError} If an option is invalid, or the token file cannot be read.
  */
 export function createHttpHandler(client: Client, options: HttpHandlerOptions): HttpHandler {

@@ -1,4 +1,4 @@
-/** The limits of the gateway (docs/http-gateway.md, "Limits"). */
+/** The limits of the gateway (docs/api/routes.md#limits). */
 
 export const BODY_BYTES_MAX = 2 << 20;
 /** The estimated memory of a listing without a `limit`. It is half of the share of one token. */
@@ -18,7 +18,7 @@ export type Capacity = { readonly requests: number; readonly bytes: number };
 /** The requests in flight, including streams, and the size of their bodies and unread replies. */
 export const GATEWAY_CAPACITY: Capacity = { requests: 8192, bytes: 256 << 20 };
 /** One token gets only this part of the capacity, so that it cannot shut out the others. */
-const TOKEN_SHARE = 1 / 4;
+export const TOKEN_SHARE = 1 / 4;
 /** A token keeps this part of its share while others fill the gateway, so that its workers can renew. */
 const GUARANTEED_SHARE = 1 / 16;
 

@@ -16,7 +16,7 @@ type Template = string | Variants;
  * The message template of each log event. `{name}` is replaced by the value of that field. Fields
  * that the template does not use are printed after it as name=value.
  */
-const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Template)>> = {
+export const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Template)>> = {
   // HTTP gateway
   'gateway.listening': 'the gateway is listening on {url}',
   'gateway.cluster': {
@@ -173,7 +173,8 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'snapshot.send': 'sending the snapshot at entry {index} to node {to} ({bytes} bytes)',
   'snapshot.again':
     'node {to} is not catching up: sending it another snapshot ' +
-    '(attempt {attempt}, entry {index}, {bytes} bytes)',
+    '(attempt {attempt}, entry {index}, {bytes} bytes); check its disk and CPU, and raise ' +
+    'snapshot.keepEntries and snapshot.keepBytes on all nodes',
   'snapshot.retaining':
     'node {to} is catching up slowly: keeping {entries} more log entries ({bytes:size}) for it ' +
     'than snapshot.keepEntries and snapshot.keepBytes allow; watch the free disk space',
@@ -187,7 +188,8 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   'snapshot.interrupted': 'paused receiving the snapshot at entry {index}: {reason}',
   'snapshot.received': 'received the snapshot at entry {index} from node {from}',
   'snapshot.damaged':
-    'the snapshot at entry {index} from node {from} arrived damaged; requesting it again',
+    'the snapshot at entry {index} from node {from} arrived damaged; requesting it again. ' +
+    'If this repeats, run raftmq doctor on that node',
   'snapshot.install': 'restoring the database from the snapshot at entry {index} ({bytes} bytes)',
 
   // Storage
@@ -469,7 +471,7 @@ const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) => Temp
   },
 };
 
-const SILENCE_CAUSES: Readonly<Record<string, string>> = {
+export const SILENCE_CAUSES: Readonly<Record<string, string>> = {
   busy: 'it answers pings, so its event loop is probably blocked',
   congested: 'the link to it is congested, so lower raft.inflightBytes and raft.messageBytes',
   interrupted: 'it has stepped down, or the network was interrupted',

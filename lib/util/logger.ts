@@ -1,6 +1,6 @@
 /**
- * A structured logger. Each call passes an event name and its fields; docs/logging.md lists the
- * events. Events that occur for every request are logged only at the `debug` level.
+ * A structured logger. Each call passes an event name and its fields; docs/api/log-events.md
+ * lists the events. Events that occur for every request are logged only at the `debug` level.
  */
 export interface Logger {
   debug(event: string, fields?: LogFields): void;

@@ -20,7 +20,7 @@ import { majority } from '../../lib/util/majority.ts';
 const WARN_AFTER_MS = 3000;
 const WARN_EVERY_MS = 60_000;
 
-export type MemberWarning = readonly [event: string, fields: LogFields];
+export type MemberWarning = readonly [event: `members.${'unlisted' | 'absent'}`, fields: LogFields];
 
 /** Emits a warning, again and again, while `listed` overstates the failures that the cluster tolerates. */
 export function observeMemberWarnings(

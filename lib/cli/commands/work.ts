@@ -22,7 +22,7 @@ import { warn } from '../terminal.ts';
  *
  *     raftmq work thumbnails --concurrency 4 -- ./resize.sh
  *
- * @returns 0 after a graceful stop, or one of the other codes in docs/commands.md.
+ * @returns 0 after a graceful stop, or one of the other codes in the help of `WORK`.
  */
 export async function run(args: ParsedArgs<typeof WORK>): Promise<number> {
   const { options } = args;

@@ -17,12 +17,19 @@ export const REPLAY = {
   },
   isStandalone: true,
   exclusive: [['at', 'turn', ['from', 'to'], 'find']],
+  manual: `
+A node records to DIR/N/flight, and only the same release can replay that. A recording holds no command contents,
+addresses or keys, so it is safe to attach to a bug report.`,
 } as const satisfies Syntax;
 
 export const DOCTOR = {
   arguments: '[DIR|DIR/N]',
   summary: 'check data directories without modifying them, and suggest fixes',
   options: { json: jsonOption('each finding') },
+  manual: `
+Run it as the user of the node. It verifies the database and the tail of the log only if the node is stopped, and
+the quota only with --config. It exits with 1 after a warning, or after "refuses", which means that the node
+cannot start. A damaged database file can crash the command, so it prints all other findings first.`,
 } as const satisfies Syntax;
 
 const ENTRY_OPTIONS = ['entries', 'from', 'to', 'term'];
@@ -42,6 +49,8 @@ export const LOG = {
   isStandalone: true,
   exclusive: [['batches', ENTRY_OPTIONS]],
   requires: { limit: [...ENTRY_OPTIONS, 'batches'] },
+  manual: `
+The exit code is 1 if the log cannot be read to its end. An incomplete last batch is not an error.`,
 } as const satisfies Syntax;
 
 export const BACKUP = {

@@ -19,7 +19,9 @@ export const GATEWAY = {
   raftmq gateway --tokens tokens.json &
   curl -H "Authorization: Bearer $TOKEN" -d '{"to":"ada"}' http://${DEFAULT_LISTEN}/v1/queues/emails/jobs
 
-docs/http-gateway.md lists the routes. /livez and /readyz need no token.
+docs/api/routes.md lists the routes. /livez and /readyz need no token. /readyz fails without a leader or a readable
+token file, and if the gateway's role is read although a token may write. For an invalid entry of the file, or a
+new certificate that cannot be used, it stays at 200 and adds a line that starts with "warning:".
 `,
 } as const satisfies Syntax;
 

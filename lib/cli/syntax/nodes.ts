@@ -13,6 +13,9 @@ export const START = {
     verbose: [null, 'show all node logs (default: only warnings and errors)'],
     record: RECORD,
   },
+  manual: `
+The command resumes the cluster in the data directory, skips the nodes that are already running, and adds those
+that are not members yet. The full logs go to DIR/start.log. If the command is killed, its nodes stop.`,
 } as const satisfies Syntax;
 
 export const NODE = {

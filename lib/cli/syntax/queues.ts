@@ -95,7 +95,9 @@ export const PUBLISH = {
   },
   manual: `
 VALUE is JSON or plain text, and - reads it from standard input. Without VALUE, each line of standard
-input that is not blank becomes a job, in order. The command prints the ID of each job.
+input that is not blank becomes a job, in order. The command prints the ID of each job. It stops at the first
+line that is rejected or fails, and says which lines were published. Repeating it with the same --once KEY adds
+only the missing jobs. --result exits with 1 if the job fails or --wait passes; queues --result ID waits again.
 
   raftmq publish emails '{"to": "ada@example.com"}' --once welcome/ada
   raftmq publish reports sales --key daily --cron '0 6 * * *'
@@ -149,9 +151,17 @@ export const WORK = {
 The command runs without a shell, once for each job. It reads the value from standard input, and finds
 RAFTMQ_QUEUE, RAFTMQ_JOB_ID, RAFTMQ_JOB_ATTEMPT, RAFTMQ_JOB_DELIVERY, RAFTMQ_JOB_KEY, RAFTMQ_JOB_GROUP
 and RAFTMQ_JOB_TICK_AT in its environment. Exit code 0 acknowledges the job, and any other retries it.
-Ctrl-C or SIGTERM waits for the running jobs, and a second one kills them.
+A string or bytes arrive as they are and any other value as JSON, without a newline, so read it with value=$(cat).
+With --result, the output is stored as JSON if it is valid, and that of a failed command is discarded.
 
   raftmq work thumbnails --concurrency 4 -- ./resize.sh
+
+Ctrl-C, SIGTERM, SIGHUP or SIGQUIT waits for the running jobs, and a second signal kills them. A command also gets
+SIGTERM if its job is removed or may go to another worker.
+
+The exit code is 0 after a signal, 128 + N after a second signal N, and 126 or 127 if the command cannot start,
+which costs no attempt. It is 1 if no node answers at the start, the cluster rejects the worker, or its output is
+closed. A later outage does not end the worker.
 `,
 } as const satisfies Syntax;
 
@@ -230,4 +240,8 @@ export const QUEUES = {
     counts: ['group'],
     for: ['pause'],
   },
+  manual: `
+In the table, OLDEST is how long the oldest ready job has waited. SUSPECTS and CRASHED count the suspects and dead
+letters that crashes have caused. HELD counts the ready jobs that their groups hold back, which more workers would
+not start, and UNFORWARDED the dead letters whose notices wait for room. Times are in UTC.`,
 } as const satisfies Syntax;

@@ -57,15 +57,23 @@ With --typed, a value is JSON with tags for the types that JSON lacks, so it can
 VALUE and EXPECT can then be - (standard input) or @FILE. docs/commands.md lists all tags.
 `;
 
-function formatLineCommands(commands: readonly CommandSyntax[]): string {
+const CLIENT_NOTES = `
+Lines are pipelined. Those for the same key or queue take effect in order, and others may be reordered. A failed
+line does not stop later ones, but makes the exit code 1. The input is UTF-8, or UTF-16 with a byte order mark.`;
+const SHELL_NOTES = `
+The shell releases its locks when it exits, and they expire within 10 seconds of a SIGKILL. If a lock cannot be
+acquired or may be lost, the shell discards the lines that are waiting to run.`;
+
+function formatLineCommands(notes: string, commands: readonly CommandSyntax[]): string {
   const rows = commands.map((command) => [`  ${usage(command)}`, command.help]);
-  return ['\nInput lines:', ...formatTable(rows)].join('\n');
+  const heading = '\nInput lines (# starts a comment; quote a key that contains whitespace):';
+  return [notes, heading, ...formatTable(rows)].join('\n');
 }
 
 export const CLIENT = {
   summary: 'run commands from standard input, one per line',
   options: { ...REQUEST_OPTIONS, json: jsonOption('each reply'), typed: TYPED },
-  manual: formatLineCommands(LINE_COMMANDS),
+  manual: formatLineCommands(CLIENT_NOTES, LINE_COMMANDS),
 } as const satisfies Syntax;
 
 export const SHELL = {
@@ -76,7 +84,7 @@ export const SHELL = {
     typed: TYPED,
     history: ['FILE', 'the history file, or none to disable history (default: ~/.raftmq_history)'],
   },
-  manual: formatLineCommands(SHELL_COMMANDS),
+  manual: formatLineCommands(SHELL_NOTES, SHELL_COMMANDS),
 } as const satisfies Syntax;
 
 export const EVENTS = {
@@ -91,6 +99,8 @@ export const EVENTS = {
     'event-endpoints': ['LIST', 'the same as --endpoints, which it overrides'],
     json: jsonOption('each event'),
   },
+  manual: `
+The command prints each event once for the whole cluster. With TOPIC or --json, it prints those of every node.`,
 } as const satisfies Syntax;
 
 export const WATCH = {

@@ -22,7 +22,7 @@ export async function serveOpenApi(_: Services, { call }: RouteRequest): Promise
   call.reply(description, 'rejected');
 }
 
-function describeApi(): object {
+export function describeApi(): object {
   const operations = [...OFFERED_OPERATIONS].map(([op, args]) => [
     `/v1/${op}`,
     { post: describeOperation(op, args) },
@@ -70,27 +70,30 @@ function describeOtherRoutes(): object {
   const publishJob = {
     operationId: 'publishJob',
     summary: 'Publish one job',
+    description: 'Needs `publish:QUEUE`, or `manage:QUEUE` with `wait`.',
     tags: ['queues'],
     parameters: [NAME_PARAMETER, describeHeader('Idempotency-Key'), ...describeQuery(JOB_QUERY)],
     requestBody: { required: true, content: describeJson({}) },
     responses: describeResponses(
-      'The ID of the job, and whether this request added it. With wait, also its result or why there is none.',
+      'The ID of the job, and whether this request added it. With wait, also its result, or why there is none; the status is 200 in both cases.',
       describeJson(refer('PublishedJob')),
     ),
   };
   const watch = {
     operationId: 'watch',
     summary: 'Watch the keys with a prefix',
+    description: 'Needs `read:PREFIX`. Starts now, or after `since` or `Last-Event-ID`.',
     tags: ['keys'],
     parameters: [describeHeader('Last-Event-ID'), ...describeQuery(WATCH_QUERY)],
     responses: describeResponses(
-      'Server-sent events, each with a list of Change objects, which is empty for the type progress.',
+      'Server-sent events, each with a list of Change objects that never splits a transaction. It is empty for the type progress, which only advances the event ID.',
       EVENTS,
     ),
   };
   const subscribe = {
     operationId: 'subscribe',
     summary: 'Subscribe to a channel',
+    description: 'Needs `subscribe:CHANNEL`.',
     tags: ['channels'],
     parameters: [NAME_PARAMETER, ...describeQuery(COMMON_QUERY)],
     responses: describeResponses(

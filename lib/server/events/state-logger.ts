@@ -47,14 +47,16 @@ export class StateLogger {
     const { logger } = this.#context;
     if (event.kind === 'failed') return logger.warn('snapshot.failed', { reason: event.reason });
     const { index, bytes } = event.snapshot;
-    const level = event.kind === 'damaged' ? 'warn' : 'info';
-    logger[level](`snapshot.${event.kind}`, { ...snapshotPeerFields(event), index, bytes });
+    const peer: LogFields = snapshotPeerFields(event);
+    if (event.kind === 'damaged') logger.warn('snapshot.damaged', { ...peer, index, bytes });
+    else logger.info(`snapshot.${event.kind}` as const, { ...peer, index, bytes });
   }
 
   logLink(link: LinkEvent): void {
     const { peer, up } = link;
-    const level = up || this.peers.get(peer, 'isStopping') ? 'info' : 'warn';
-    this.#linkLogger[level](up ? 'peer.up' : 'peer.down', { peer });
+    if (up) this.#linkLogger.info('peer.up', { peer });
+    else if (this.peers.get(peer, 'isStopping')) this.#linkLogger.info('peer.down', { peer });
+    else this.#linkLogger.warn('peer.down', { peer });
     this.peers.onLink(link);
   }
 
@@ -145,7 +147,7 @@ function logSnapshotActions(
   logger.info('snapshot.install', { index, bytes });
 }
 
-function summarizeMembers({ configuration }: RaftStatus): LogFields {
+function summarizeMembers({ configuration }: RaftStatus) {
   const { voters, outgoing, learners } = configuration;
   return {
     voters,

@@ -10,7 +10,7 @@ const REPEAT_INTERVALS = 15;
 /** Connected nodes get this many handshake intervals for an election, which may take several rounds. */
 const ELECTION_INTERVALS = 5;
 
-type Wait = readonly [event: string, fields: LogFields];
+type Wait = readonly [event: 'bootstrap.waiting' | 'leader.waiting', fields: LogFields];
 type Peers = Pick<AddressBook, 'status' | 'awaitedNodes' | 'hasNoMembers' | 'member'>;
 
 /** Logs what a node without a leader is waiting for, once it has waited for a whole interval. */

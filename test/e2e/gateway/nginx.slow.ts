@@ -1,4 +1,5 @@
-/** Runs two gateways behind nginx, with the configuration and the EventSource of the manual. */
+/** Runs two gateways behind nginx, with the shipped configuration and the manual's EventSource. */
+import { ok } from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -21,7 +22,7 @@ const CERTIFICATE_REQUEST =
   'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=gateway ' +
   '-addext subjectAltName=IP:127.0.0.1 -out gateway.crt -keyout gateway.key';
 
-/** Only the addresses and the directory of the certificate differ from the manual. */
+/** Only the addresses and the directory of the certificate differ from the shipped file. */
 function startNginx(
   t: ExecutionContext,
   directory: string,
@@ -29,12 +30,16 @@ function startNginx(
   connections: number,
 ) {
   execFileSync('openssl', CERTIFICATE_REQUEST.split(' '), { cwd: directory, stdio: 'ignore' });
-  const site = adaptBlock('docs/http-gateway.md', {
+  let site = readFileSync('deploy/nginx/raftmq.conf', 'utf8');
+  for (const [shipped, own] of Object.entries({
     '127.0.0.1:7500': `127.0.0.1:${first}`,
     '127.0.0.1:7501': `127.0.0.1:${second}`,
     'listen 443': `listen 127.0.0.1:${port}`,
     '/etc/nginx': directory,
-  });
+  })) {
+    ok(site.includes(shipped), `the configuration lacks ${shipped}`);
+    site = site.replaceAll(shipped, own);
+  }
   runNginx(t, directory, site, connections);
 }
 

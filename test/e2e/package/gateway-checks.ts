@@ -86,7 +86,9 @@ export async function checkGatewayPage(project: Project): Promise<void> {
 
 /** Runs the page's code for each framework. The program must end by itself, with a stream open. */
 export async function checkGatewayInFrameworks(project: Project): Promise<void> {
-  const [create, express, fastify] = readBlocks(PAGE).filter(({ language }) => language === 'js');
+  const [create, express, fastify] = ['createHttpHandler', 'app.use', 'app.addHook'].map((text) =>
+    readBlocks(PAGE).find(({ code }) => code.includes(text)),
+  );
   ok(create && express && fastify);
   const token = await project.raftmq('tokens add app --tokens tokens.json --allow write:a', /\S/);
   const listenWithExpress = `app.use(framework.json());

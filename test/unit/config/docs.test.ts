@@ -1,14 +1,16 @@
 import { existsSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { describeSettings } from '../../../config/descriptions.ts';
+import { COMMANDS, REQUEST_COMMANDS, rawCommand } from '../../../lib/cli/commands.ts';
 import { usage } from '../../../lib/cli/request-parser.ts';
 import { SHELL_COMMANDS } from '../../../lib/cli/shell/syntax.ts';
-import { Client } from '../../../lib/client/client.ts';
+import { describeApi } from '../../../lib/gateway/routes/openapi.ts';
 import { LOG_EVENTS } from '../../../lib/util/log-messages.ts';
 
-/** Returns the names that a piece of Markdown formats as code. */
-function findCode(markdown: string): readonly string[] {
-  return markdown.match(/(?<=`)[\w.-]+(?=`)/g) ?? [];
+/** Returns the text below each third-level heading of a page, by title. */
+function readSections(page: string): ReadonlyMap<string, string> {
+  const sections = readFileSync(page, 'utf8').matchAll(/^### (.*)\n((?:(?!##).*\n)*)/gm);
+  return new Map(sections.map(([, title = '', text = '']) => [title, text]));
 }
 
 test('docs/api/settings.md lists the default, description and valid values of every setting', (t) => {
@@ -21,21 +23,29 @@ test('docs/api/settings.md lists the default, description and valid values of ev
   t.deepEqual(rows, expectedRows);
 });
 
-test('docs/logging.md gives the meaning of every log event, and lists no others', (t) => {
-  const explained = readFileSync('docs/logging.md', 'utf8')
-    .split('\n')
-    .map((line) => line.split('|'))
-    .flatMap(([, events = '', , , meaning = '']) => (meaning.trim() ? findCode(events) : []));
-  t.deepEqual(explained.sort(), LOG_EVENTS.toSorted());
+test('docs/api/log-events.md gives the level and the message of every event, and lists no others', (t) => {
+  const row = /^\| `([\w.-]+)` \| (?:error|warn|info|debug)[^|]* \| [^|]+ \|/gm;
+  const rows = readFileSync('docs/api/log-events.md', 'utf8').matchAll(row);
+  t.deepEqual(
+    [...rows].map(([, event]) => event),
+    LOG_EVENTS.toSorted(),
+  );
 });
 
-test('docs/library.md lists every method of the client', (t) => {
-  const [, rest = ''] = readFileSync('docs/library.md', 'utf8').split('| Methods | Purpose |');
-  const [table = ''] = rest.split('\n\n');
-  const listed = table.split('\n').flatMap((row) => findCode(row.split('|')[1] ?? ''));
+test('docs/api/routes.md lists every route of the gateway with its grant', (t) => {
+  const { paths } = describeApi() as { paths: Record<string, object> };
+  const routes = Object.entries(paths).flatMap(([path, methods]) =>
+    Object.keys(methods).map((method) => `${method.toUpperCase()} ${path}`),
+  );
+  const sections = readSections('docs/api/routes.md');
   t.deepEqual(
-    [...listed, 'constructor'].sort(),
-    Object.getOwnPropertyNames(Client.prototype).sort(),
+    [...sections.keys()].filter((title) => title.includes(' /v1/')),
+    routes,
+  );
+  for (const route of routes) t.regex(sections.get(route) ?? '', /Needs [`a-z]/, route);
+  t.regex(
+    sections.get('POST /v1/queue.pause') ?? '',
+    /Needs `manage:QUEUE`\. With `group` and `for`, it needs `work:QUEUE`\./,
   );
 });
 
@@ -53,11 +63,22 @@ test('architecture.svg names only files that exist, and functions that they defi
   }
 });
 
-test('docs/commands.md lists every command of the client and the shell', (t) => {
-  const lines = readFileSync('docs/commands.md', 'utf8').split('\n');
-  for (const command of SHELL_COMMANDS) {
-    const synopsis = `    ${usage(command)}`;
-    const isListed = lines.some((line) => `${line}  `.startsWith(`${synopsis}  `));
-    t.true(isListed, `docs/commands.md is missing: ${synopsis.padEnd(36)} ${command.help}`);
+test('docs/api/commands.md lists every command with its options, and no others', (t) => {
+  const commands = [...COMMANDS, ...REQUEST_COMMANDS, rawCommand('')];
+  const sections = readSections('docs/api/commands.md');
+  t.deepEqual(
+    [...sections.keys()],
+    commands.map(({ name }) => `raftmq ${name}`),
+  );
+  for (const { name, options } of commands) {
+    const listed: string[] = sections.get(`raftmq ${name}`)?.match(/(?<=`--)[\w-]+/g) ?? [];
+    const missing = Object.keys(options).filter((option) => !listed.includes(option));
+    t.deepEqual(missing, [], name);
   }
+});
+
+test('docs/api/commands.md lists every input line of the shell', (t) => {
+  const section = readSections('docs/api/commands.md').get('raftmq shell') ?? '';
+  for (const command of SHELL_COMMANDS)
+    t.true(section.includes(`\n  ${usage(command)}  `), command.name);
 });

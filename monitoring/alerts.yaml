@@ -379,6 +379,7 @@ groups:
             jobs are running but none is acknowledged, the handlers hang or fail, so read their logs and set timeoutMs.
             Otherwise add workers or raise their concurrency. If this alert names no queue, see RaftmqQueueBlocked too.
 
+      # Adjust this for queues that are meant to hold a backlog, such as one with a rate limit.
       - alert: RaftmqQueueBlocked
         expr: |
           max by (job, queue) (
@@ -413,6 +414,13 @@ groups:
             `raftmq queues QUEUE --retry-dead`, or limit them with `raftmq queues QUEUE --keep-dead COUNT`. If the
             backlog is expected, raise the limit with `raftmq queues QUEUE --max-bytes BYTES`, up to 1 GiB.
 
+      # This can miss every failure if keepDead has a count of 0 or an age below five minutes. For such a queue, alert
+      # on the jobs that ended without an acknowledgement, which include those that were removed or purged:
+      #
+      #   delta((
+      #     raftmq_queue_published_total - raftmq_queue_acknowledged_total
+      #       - sum without (state) (raftmq_queue_jobs{state!="dead"})
+      #   )[10m:]) > 0 and on (job, instance) raftmq_is_leader == 1
       - alert: RaftmqQueueDeadLetters
         expr: |
           max by (job, queue) (

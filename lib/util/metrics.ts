@@ -26,11 +26,11 @@ export const METRICS = {
   raftmq_databases_differing:
     'Number of nodes whose database was found to differ from the database of this node.',
   raftmq_conflicting_nodes:
-    'Number of peers that belong to another cluster or run another state machine, by reason.',
+    'Number of peers that belong to another cluster or run another state machine, by reason (cluster, data or machine).',
   raftmq_snapshot_attempts:
     'Highest number of consecutive snapshots sent to a follower that is still receiving one.',
   raftmq_node_info:
-    'Constant 1, labeled with the cluster name, node ID, raftmq version and Node.js version.',
+    'Constant 1, labeled with the cluster name (cluster), node ID (node), raftmq version (version) and Node.js version (nodejs).',
   raftmq_cluster_version_spoken: 'Highest cluster version that this node supports.',
   raftmq_watched_prefixes: 'Number of distinct key prefixes being watched on this node.',
   raftmq_leader_changes_total: 'Total number of leader changes seen by this node.',
@@ -39,7 +39,8 @@ export const METRICS = {
     'Time to write and fsync one batch to the write-ahead log, in seconds.',
   raftmq_commit_duration_seconds:
     'Time from appending an entry until a majority has it on disk, in seconds. Measured on the leader.',
-  raftmq_snapshots_total: 'Total number of snapshot events on this node, by event.',
+  raftmq_snapshots_total:
+    'Total number of snapshot events on this node, by event (taken, failed, received, damaged, sent or lost).',
   raftmq_last_backup_timestamp_seconds:
     'Unix time at which this node last finished sending a backup, or 0 if it has sent none since it started.',
   raftmq_link_up: 'Whether this node is connected to a peer (1) or not (0), by peer.',
@@ -52,21 +53,22 @@ export const METRICS = {
   raftmq_follower_silence_seconds:
     'Time since the last message from a follower, in seconds, by follower. Reported by the leader.',
   raftmq_failures_tolerated:
-    'Number of healthy voters beyond a majority, which can fail without affecting writes. Reported by the leader.',
+    'Number of healthy voters beyond a majority, which can fail without affecting writes. A healthy voter is ready, keeps up and has disk space. Reported by the leader.',
   raftmq_requests_total:
-    'Total number of client requests received by this node, by operation and result. A request with the result unknown may have taken effect.',
+    'Total number of client requests received by this node, by operation (op) and result (ok, rejected or unknown). A request with the result unknown may have taken effect. A forwarded request counts only on the node that received it.',
   raftmq_requests_refused_total:
-    'Total number of client requests that returned an error, by error code. Excludes takes rejected with NO_LEADER or SHUTTING_DOWN.',
+    'Total number of client requests that returned an error, by error code (code). Excludes takes rejected with NO_LEADER or SHUTTING_DOWN.',
   raftmq_request_exceptions_total:
     'Total number of requests that failed because this node threw an exception.',
   raftmq_request_duration_seconds:
-    'Time from receiving a client request to replying, in seconds, by operation. Excludes rejected requests.',
-  raftmq_pending_requests: 'Number of client requests waiting for a reply.',
+    'Time from receiving a client request to replying, in seconds, by operation (op). Excludes rejected requests, and the time that a take waits for a job.',
+  raftmq_pending_requests:
+    'Number of client requests waiting for a reply. Excludes takes that wait for a job.',
   raftmq_pending_requests_limit:
     'Maximum number of pending client requests. Further requests are rejected with BUSY.',
   raftmq_pending_request_bytes: 'Total size of the client requests waiting for a reply, in bytes.',
   raftmq_slow_consumers_total:
-    'Total number of times that a client or subscriber exceeded a limit on unread data, by action taken.',
+    'Total number of times that a client or subscriber exceeded a limit on unread data, by action (reject-requests, drop-replies, drop-events or reset-subscribers).',
   raftmq_sessions: 'Number of open client sessions.',
   raftmq_leases: 'Number of active leases.',
   raftmq_channel_messages_total:
@@ -74,7 +76,8 @@ export const METRICS = {
   raftmq_channel_bytes_total:
     'Total size of the requests with which clients have sent messages to channels through this node, in bytes.',
   raftmq_queues: 'Number of work queues.',
-  raftmq_queue_jobs: 'Number of jobs in a queue, by queue and state.',
+  raftmq_queue_jobs:
+    'Number of jobs in a queue, by queue and state (ready, running, delayed or dead). On a busy node, queue metrics can be two minutes old.',
   raftmq_queue_held_jobs: 'Number of ready jobs of a queue that wait for their group or key.',
   raftmq_queue_startable_jobs:
     'Number of ready jobs that more workers could start now, given the groups, pause and limits of their queue.',
@@ -97,7 +100,7 @@ export const METRICS = {
   raftmq_apply_duration_seconds:
     'Time to apply one batch of entries to the state machine, in seconds.',
   raftmq_event_loop_delay_seconds:
-    'Event loop delay, measured as the lateness of a timer, in seconds, by thread.',
+    'Event loop delay, measured as the lateness of a timer, in seconds, by thread (raft or service).',
   raftmq_event_loop_active_seconds_total:
     'Total time that the event loop was busy, in seconds, by thread.',
   nodejs_gc_duration_seconds: 'Duration of garbage collections, in seconds, by thread and kind.',
@@ -110,8 +113,10 @@ export const METRICS = {
     'Memory used by C++ objects that are bound to JavaScript objects, in bytes.',
   process_open_fds: 'Number of open file descriptors.',
   process_max_fds: 'Maximum number of open file descriptors.',
-  raftmq_connections: 'Number of open incoming connections to this node, by port.',
-  raftmq_disk_used_bytes: 'Disk space used by the data directory of this node, in bytes, by part.',
+  raftmq_connections:
+    'Number of open incoming connections to this node, by port (client, events or peer). Linux only.',
+  raftmq_disk_used_bytes:
+    'Disk space used by the data directory of this node, in bytes, by part (log, database, snapshots or recordings).',
   raftmq_disk_free_bytes:
     'Available space on the file system that holds the data directory, in bytes.',
   raftmq_disk_size_bytes: 'Total size of the file system that holds the data directory, in bytes.',
@@ -121,7 +126,7 @@ export const METRICS = {
   raftmq_disk_data_limit_bytes:
     'Size of the live data at which the disk of this node is full, in bytes. Publishes end at 90%.',
   raftmq_no_space:
-    'Whether growing writes are rejected because this node has reached a limit, by limit.',
+    'Whether growing writes are rejected because this node has reached a limit, by limit (disk or quota).',
   raftmq_database_file_bytes: 'Size of the database file, in bytes.',
   raftmq_database_in_use_bytes: 'Size of the pages of the database file that are in use, in bytes.',
   raftmq_database_stored_bytes:
@@ -131,9 +136,9 @@ export const METRICS = {
     'Total number of times that the database file was defragmented.',
   raftmq_key_problems: 'Number of files in the directory access.keys that the node cannot use.',
   raftmq_handshakes_refused_total:
-    'Total number of connections rejected during the handshake, by port and reason.',
+    'Total number of connections rejected during the handshake, by port and reason (unknown-key, no-node, no-key, other-cluster, protocol or broken-off).',
   raftmq_requests_denied_total:
-    'Total number of requests denied because the client lacks permission, by client role.',
+    'Total number of requests denied because the client lacks permission, by role (read, write, or none for a revoked key).',
 } as const;
 
 /** The current values of some metrics. Each has one value, or one value per label set. */

@@ -57,7 +57,8 @@ testIf(process.platform === 'linux' && promtool(['--version']) !== null, 'Linux 
     for (const file of [
       'monitoring/dashboard.json',
       'monitoring/alerts.yaml',
-      'docs/monitoring.md',
+      'docs/operating.md',
+      'docs/troubleshooting.md',
       'docs/api/metrics.md',
     ]) {
       t.deepEqual(findUnknownMetrics(file, all), [], file);

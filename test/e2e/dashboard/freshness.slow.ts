@@ -45,7 +45,7 @@ async function open(t: ExecutionContext) {
     'http://127.0.0.1:7401': `${cluster.address(own).http}`,
     '/etc/nginx': directory,
   };
-  const locations = adaptBlock('docs/dashboard.md', replacements);
+  const locations = adaptBlock('docs/operating.md', replacements);
   runNginx(t, directory, `server { listen 127.0.0.1:${port}; ${locations} }`);
   const url = `http://127.0.0.1:${port}/raftmq`;
   await eventually(async () => (await fetch(`${url}/`)).status === 401);

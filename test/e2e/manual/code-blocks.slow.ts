@@ -15,7 +15,7 @@ const PAGES = [
 const EXECUTED_PAGES = [
   'README.md',
   'docs/http-gateway.md',
-  'docs/replicating-state.md',
+  'docs/state-machines.md',
   'docs/tutorial.md',
 ];
 

@@ -1,6 +1,6 @@
 /** The names that the manual's code blocks may use without declaring them. */
 
-/** The machine of docs/replicating-state.md, which other blocks import as `./bank.mjs`. */
+/** The machine of docs/state-machines.md, which other blocks import as `./bank.mjs`. */
 export const BANK_MODULE = `
 import { defineMachine } from 'raftmq/node';
 export const bank = defineMachine({

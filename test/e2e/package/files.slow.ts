@@ -87,9 +87,9 @@ test('no packed page links to a file that is missing', (t) => {
     );
   const isPacked = (to: string): boolean =>
     packed.has(to) || packed.values().some((path) => path.startsWith(join(to, '/')));
-  // The two front pages are mostly read in the repository, where they must lead to the internals.
+  // The README is mostly read in the repository, where it must lead to the internals.
   const leadsToInternals = ({ from, to }: { from: string; to: string }): boolean =>
-    /^(?:docs\/)?README\.md$/.test(from) && /^docs\/internals\/|^CONTRIBUTING\.md$/.test(to);
+    from === 'README.md' && /^docs\/internals\/|^CONTRIBUTING\.md$/.test(to);
   t.true(links.length > 100);
   t.deepEqual(
     links.filter((link) => !isPacked(link.to) && !leadsToInternals(link)),

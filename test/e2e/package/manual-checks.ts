@@ -77,7 +77,7 @@ export async function checkReadme(root: string, tarball: string): Promise<void> 
   ok(install, 'the README does not install the archive');
   await using terminal = new Terminal(project);
   await terminal.type(install.code);
-  const machines = readBlocks('docs/replicating-state.md');
+  const machines = readBlocks('docs/state-machines.md');
   const programs = [...blocks, ...machines].filter(({ language }) => language === 'js');
   equal(programs.length, 2);
   for (const program of programs) {

@@ -1,4 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { relative } from 'node:path/posix';
 import test from 'ava';
 
 const SHIPPED_FOLDERS = ['config', 'lib', 'streams', 'monitoring', 'deploy', 'examples'];
@@ -24,7 +25,7 @@ function listFiles(folder: string, pattern: RegExp): readonly string[] {
 
 test('the manual, source, alerts and manifests name only pages and headings that exist', (t) => {
   const sources = SHIPPED_FOLDERS.flatMap((folder) =>
-    listFiles(folder, /\.(?:ts|mjs|py|yaml|json|service)$/),
+    listFiles(folder, /\.(?:ts|mjs|py|c|conf|yaml|json|service)$/),
   );
   const find = (pattern: RegExp) => (file: string) =>
     readFileSync(file, 'utf8').match(pattern) ?? [];
@@ -40,11 +41,13 @@ test('the manual, source, alerts and manifests name only pages and headings that
   );
 });
 
-test('the index of the manual, or that of the internals, links to every page', (t) => {
-  const isListed = (page: string, folder: string): boolean =>
-    readFileSync(`${folder}/README.md`, 'utf8').includes(`](${page.slice(folder.length + 1)})`);
-  const unlisted = listFiles('docs', /\.md$/).filter(
-    (page) => !isListed(page, 'docs') && !isListed(page, 'docs/internals'),
+test('the README, or the index of the internals, links to every page', (t) => {
+  const readme = readFileSync('README.md', 'utf8');
+  const internals = readFileSync('docs/internals/README.md', 'utf8');
+  const isListed = (page: string): boolean =>
+    readme.includes(`](${page})`) || internals.includes(`](${relative('docs/internals', page)})`);
+  t.deepEqual(
+    listFiles('docs', /\.md$/).filter((page) => !isListed(page)),
+    [],
   );
-  t.deepEqual(unlisted, ['docs/README.md']);
 });

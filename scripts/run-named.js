@@ -60,6 +60,7 @@ const COMMANDS = {
   },
   docs: {
     api: `node scripts/compile.js && ${node('scripts/api/generate.js')}`,
+    bullmq: `node scripts/compile.js && ${node('dist/test/e2e/bullmq/reference.js')}`,
     'queue-screenshot': node('dist/test/e2e/dashboard/queue-screenshot.js'),
     screenshot: node('dist/test/e2e/dashboard/screenshot.js'),
   },

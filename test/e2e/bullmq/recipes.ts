@@ -1,14 +1,17 @@
-/** Runs the recipes of the page as they are printed, under the conditions of its tables. */
+/** Runs the recipes of docs/queues.md as they are printed, under the conditions of the tables. */
 import assert from 'node:assert/strict';
 import { trace } from '@opentelemetry/api';
 import { collect } from '../../integration/queues/queue-fixture.ts';
 import { eventually } from '../../support/wait.ts';
+import { importTracing } from '../manual/compile-recipes.ts';
 import { HOUR_MS, type Scenario } from './scenario.ts';
 
-/** The `row` of each scenario is the heading of its recipe. They run only on raftmq. */
+const { publishTraced, runTraced } = await importTracing();
+
+/** The `row` of each scenario names the functions of its recipe. They run only on raftmq. */
 export const RECIPES: readonly Scenario[] = [
   {
-    row: 'One repeating job per customer',
+    row: 'setReportTime, findNextReport, cancelReports',
     queue: 'reports',
     async script(s) {
       const [ada, grace] = [{ customer: 'ada' }, { customer: 'grace' }];
@@ -30,7 +33,7 @@ export const RECIPES: readonly Scenario[] = [
     },
   },
   {
-    row: 'Listing schedules',
+    row: 'listSchedules',
     async script(s) {
       const list = async () => {
         const schedules = await collect<{ key: string }>(s.recipes.listSchedules(s.queue));
@@ -48,7 +51,7 @@ export const RECIPES: readonly Scenario[] = [
     },
   },
   {
-    row: 'Running a schedule now',
+    row: 'runNow',
     async script(s) {
       await s.add('a', {}, { key: 'a', repeat: { everyMs: HOUR_MS } });
       const findTick = async () => (await s.queue.get({ key: 'a' }))?.tickAt;
@@ -65,7 +68,7 @@ export const RECIPES: readonly Scenario[] = [
     },
   },
   {
-    row: 'Saving progress',
+    row: 'runSteps',
     settings: { maxAttempts: 2, backoffMs: 0 },
     raftmq: (job, work, _client, _queue, { runSteps }) =>
       runSteps(job, { invoice: () => work('invoice'), email: () => work('email') }),
@@ -79,14 +82,14 @@ export const RECIPES: readonly Scenario[] = [
     },
   },
   {
-    row: 'Tracing with OpenTelemetry',
+    row: 'publishTraced, runTraced',
     settings: { maxAttempts: 2, backoffMs: 0 },
-    raftmq: (job, work, client, queue, { runTraced }) =>
+    raftmq: (job, work, client, queue) =>
       runTraced(client.queue(queue), job, () => work(trace.getActiveSpan()?.spanContext().traceId)),
     async script(s) {
       const traceId = await trace.getTracer('test').startActiveSpan('request', async (span) => {
         assert.ok(span.isRecording(), 'the SDK must be registered');
-        await s.recipes.publishTraced(s.queue, { to: 'ada' });
+        await publishTraced(s.queue, { to: 'ada' });
         return span.spanContext().traceId;
       });
       await s.runDisturbed(traceId);

@@ -14,6 +14,8 @@ export type Work = (value?: unknown) => Promise<string>;
 export type Scenario = {
   /** The first cell of the row. */
   readonly row: string;
+  /** The second cell, with links relative to docs/. Only the first scenario of a row has it. */
+  readonly counterpart?: string;
   /** Quotes the row. Without a quote, the script must expect the same from both systems. */
   readonly differences?: readonly string[];
   /** Replaces the settings that the page gives as BullMQ's defaults. */

@@ -8,9 +8,10 @@ import { Redis } from 'ioredis';
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { testIf } from '../../support/prerequisite.ts';
 import { HAS_REDIS, startRedisServer } from '../../support/redis-server.ts';
-import { buildRecipes } from '../manual/compile-recipes.ts';
+import { buildRecipes, importTracing } from '../manual/compile-recipes.ts';
 import type { System } from './messages.ts';
 import { RECIPES } from './recipes.ts';
+import { formatReference, REFERENCE_PATH } from './reference.ts';
 import type { Scenario } from './scenario.ts';
 import { SCENARIOS, SCENARIOS_AND_RECIPES } from './scenarios/all.ts';
 import { type Condition, type Environment, Trial } from './trial.ts';
@@ -20,11 +21,14 @@ import { WorkerHost } from './worker-host.ts';
 process.env['TZ'] = 'Asia/Tokyo';
 new NodeTracerProvider().register();
 
-const PATH = 'docs/queue-recipes.md';
-const PAGE = readFileSync(PATH, 'utf8');
-const SECTION = PAGE.split(/^## /m).find((text) => text.startsWith('Coming from BullMQ')) ?? '';
-const ROWS = [...SECTION.matchAll(/^\|(?! BullMQ \||-)(.*?)\|(.*)$/gm)].map(
-  ([, name = '', text = '']) => ({ name: name.trim(), text }),
+const RECIPES_PATH = 'docs/queues.md';
+const REFERENCE = readFileSync(REFERENCE_PATH, 'utf8');
+const SUMMARY =
+  readFileSync('docs/migrating.md', 'utf8')
+    .split(/^## /m)
+    .find((text) => text.startsWith('Coming from BullMQ\n')) ?? '';
+const ROWS = [...REFERENCE.matchAll(/^\|(?! BullMQ \|| -)(.*?)\|(.*)$/gm)].map(
+  ([, name = '', text = '']) => ({ name: name.trim(), text: text.replaceAll('](../', '](') }),
 );
 const BULLMQ_DEFAULTS = { maxAttempts: 1, redeliver: true, backoffMs: 0 };
 const CONDITIONS: readonly (readonly [Condition, string])[] = [
@@ -34,6 +38,10 @@ const CONDITIONS: readonly (readonly [Condition, string])[] = [
   ['shutdown', 'a worker shuts down during a run'],
 ];
 
+test('the reference is generated from the current scenarios', (t) => {
+  t.is(REFERENCE, formatReference(), 'run "npm run docs -- bullmq" and commit the page');
+});
+
 test('each row has a scenario, and each scenario has a row', (t) => {
   t.deepEqual(
     ROWS.map(({ name }) => name).sort(),
@@ -41,12 +49,22 @@ test('each row has a scenario, and each scenario has a row', (t) => {
   );
 });
 
-// The first recipe is a whole program, which queue-recipes.slow.ts runs under these conditions.
-test('each recipe that defines functions has a scenario', (t) => {
-  const sections = PAGE.split(/^## /m).filter((text) => /^async function/m.test(text));
+// The worker with BullMQ's defaults is a whole program, which queue-recipes.slow.ts runs under
+// these conditions.
+test('each function of a recipe has a scenario', async (t) => {
+  const printed = readFileSync(RECIPES_PATH, 'utf8').match(/(?<=^async function\*? )\w+/gm) ?? [];
   t.deepEqual(
-    sections.map((text) => text.split('\n')[0]),
-    RECIPES.map(({ row }) => row),
+    [...printed, ...Object.keys(await importTracing())],
+    RECIPES.flatMap(({ row }) => row.split(', ')),
+  );
+});
+
+test('the summary repeats each difference that the reference emphasizes', (t) => {
+  const emphasized = REFERENCE.match(/\*\*.+?\*\*/g) ?? [];
+  t.true(emphasized.length > 4, 'the differences are found');
+  t.deepEqual(
+    emphasized.filter((text) => !SUMMARY.includes(text)),
+    [],
   );
 });
 
@@ -65,10 +83,10 @@ test('the rows state exactly the differences that their scenarios expect', (t) =
   }
 });
 
-test('the page names the settings and the version of BullMQ that the scenarios use', (t) => {
+test('the pages name the settings and the version of BullMQ that the scenarios use', (t) => {
   const { version } = JSON.parse(readFileSync('node_modules/bullmq/package.json', 'utf8'));
-  t.true(SECTION.includes(`BullMQ ${version.split('.', 2).join('.')}`));
-  t.true(PAGE.includes(`configure(${inspect(BULLMQ_DEFAULTS)})`));
+  t.true(REFERENCE.includes(`BullMQ ${version.split('.', 2).join('.')}`));
+  t.true(SUMMARY.includes(`configure(${inspect(BULLMQ_DEFAULTS)})`));
 });
 
 /** Returns the failure, if there is one. */
@@ -111,7 +129,7 @@ for (const [condition, description] of CONDITIONS) {
     const [redis, cluster] = [await startRedisServer(t), await startInProcessCluster(t, 1)];
     const connection = new Redis({ ...redis, maxRetriesPerRequest: null }).setMaxListeners(0);
     t.teardown(() => connection.disconnect());
-    const recipesUrl = buildRecipes(t, PATH);
+    const recipesUrl = buildRecipes(t, RECIPES_PATH);
     const host = new WorkerHost({
       redis,
       recipesUrl,

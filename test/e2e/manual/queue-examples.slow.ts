@@ -1,7 +1,7 @@
 import { testExamples } from './run-examples.ts';
 
-testExamples('docs/queue-failures.md');
-testExamples('docs/queue-limits.md');
-testExamples('docs/queue-schedules.md');
+// The example of a readiness check listens on this port.
+process.env['PORT'] = '0';
+
 testExamples('docs/queues.md');
-testExamples('docs/zeromq-patterns.md');
+testExamples('docs/queue-groups.md');

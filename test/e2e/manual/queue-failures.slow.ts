@@ -8,7 +8,7 @@ import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
 import { findCodeBlocks } from './code-blocks.ts';
 
-const PAGE = 'docs/queue-failures.md';
+const PAGE = 'docs/queues.md';
 
 async function startRecipe(t: ExecutionContext, settings: Parameters<Queue['configure']>[0]) {
   const cluster = await startInProcessCluster(t, 1);

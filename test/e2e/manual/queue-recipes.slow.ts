@@ -9,16 +9,17 @@ import { collect, untilCounts } from '../../integration/queues/queue-fixture.ts'
 import { startInProcessCluster } from '../../support/in-process-cluster.ts';
 import { eventually } from '../../support/wait.ts';
 import { findCodeBlocks } from './code-blocks.ts';
-import { compileRecipes } from './compile-recipes.ts';
+import { compileRecipes, importTracing } from './compile-recipes.ts';
 
-const PAGE = 'docs/queue-recipes.md';
+const PAGE = 'docs/queues.md';
+const MIGRATING = 'docs/migrating.md';
 const HOURLY = { everyMs: 3_600_000 };
 
 /** Compiles the functions of the page, and binds them to the client of a new cluster. */
 async function loadRecipes(t: ExecutionContext) {
   const bind = await compileRecipes(t, PAGE);
   const client = (await startInProcessCluster(t, 1)).client();
-  return { client, recipes: bind(client) };
+  return { client, recipes: { ...bind(client), ...(await importTracing()) } };
 }
 
 test('the recipe for repeating jobs keeps one job per customer, at the latest time', async (t) => {
@@ -109,7 +110,7 @@ test('the recipe for tracing links each delivery to its publish, and changes no 
 test('the replacement for events reports a job without a stored result as completed', async (t) => {
   const emails = (await startInProcessCluster(t, 1)).client().queue('emails');
   await emails.configure({ maxAttempts: 1, keepCompleted: {} });
-  const blocks = findCodeBlocks(PAGE, readFileSync(PAGE, 'utf8'));
+  const blocks = findCodeBlocks(MIGRATING, readFileSync(MIGRATING, 'utf8'));
   const printed = blocks.find(({ code }) => code.includes("'active'"))?.code ?? '';
   const program = printed.replace('job.ack()', 'job.ack({ result: () => {} })');
   const events: string[] = [];
@@ -205,7 +206,7 @@ test('the recipe for saving progress skips finished steps only within one run', 
 test("the worker with BullMQ's defaults repeats a job after a kill, but not after an error", async (t) => {
   const cluster = await startInProcessCluster(t, 1);
   const emails = cluster.client().queue('emails');
-  const printed = findCodeBlocks(PAGE, readFileSync(PAGE, 'utf8'))[0]?.code ?? '';
+  const printed = findCodeBlocks(MIGRATING, readFileSync(MIGRATING, 'utf8'))[0]?.code ?? '';
   const program = printed.replace(/tcp:[^']+/, String(cluster.config.nodes[0]?.client));
   t.not(program, printed);
   const start = (send: string) => {

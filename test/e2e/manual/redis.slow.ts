@@ -6,7 +6,7 @@ import { compileRecipes } from './compile-recipes.ts';
 
 /** Binds the recipes to two clients of a new cluster, which stand for two processes. */
 async function loadRecipes(t: ExecutionContext) {
-  const bind = await compileRecipes(t, 'docs/redis.md');
+  const bind = await compileRecipes(t, 'docs/migrating.md');
   const cluster = await startInProcessCluster(t, 1);
   const client = cluster.client();
   return { cluster, client, here: bind(client), there: bind(cluster.client()) };

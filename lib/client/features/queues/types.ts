@@ -81,7 +81,9 @@ export type WorkOptions<Value = unknown> = ConsumerOptions<Value> & {
   readonly timeoutMs?: number | undefined;
   /**
    * The most jobs that the worker holds beyond `concurrency`, up to 1,000. It makes short jobs much
-   * faster, but no other worker can start those jobs meanwhile.
+   * faster, but no other worker can start those jobs meanwhile. A crash interrupts them even if they
+   * have not started, so the worker does not prefetch a job that must never run twice or has just
+   * crashed. Nor does it prefetch a job with a group, or from a queue with a limit.
    * @default 0
    */
   readonly prefetch?: number | undefined;
@@ -99,6 +101,7 @@ export type JobsOptions<Value = unknown> = ConsumerOptions<Value> & {
  * job was removed, whereas the others then just end the delivery.
  */
 export type Job<Value = unknown> = {
+  /** IDs increase, and are unique among all queues of a cluster. */
   readonly id: number;
   readonly value: Value;
   /** The number of this attempt, from 1. A delivery that ends in a shutdown or a crash does not count. */
@@ -134,6 +137,7 @@ export type Job<Value = unknown> = {
   /**
    * Sets `progress` in the job's record to a value of up to 1,024 bytes. It need not be awaited, and the newest
    * value wins. It never rejects: the worker passes a failure to `onError`.
+   * The value stays through retries, but not through a replacement or into the next tick.
    */
   readonly progress: (value: unknown) => Promise<void>;
   /**
@@ -168,7 +172,8 @@ export type QueueSettings = {
   readonly keepDead?: { readonly count?: number | undefined; readonly ageMs?: number | undefined };
   /**
    * Keeps acknowledged jobs with their results. The oldest are removed beyond either limit, or when other
-   * jobs need their space. It is absent if none are kept.
+   * jobs need their space. It is absent if none are kept. Each run of a repeating job, and the run
+   * of a job that was replaced meanwhile, is kept under a new ID.
    */
   readonly keepCompleted?: {
     readonly count?: number | undefined;
@@ -198,7 +203,7 @@ export type QueueSettings = {
   readonly rateLimitPerGroup?: { readonly count: number; readonly periodMs: number };
   /**
    * The name of another queue, which gets `{ queue, id, key, group, attempts, reason, value }` for each new dead
-   * letter. It is absent if there is none, and `null` removes it.
+   * letter. It is absent if there is none, and `null` removes it. `attempts` does not count crashes.
    */
   readonly deadLetterQueue?: string;
 };

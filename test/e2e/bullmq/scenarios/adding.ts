@@ -18,6 +18,8 @@ async function expectRetries(s: Trial, delays: readonly number[]): Promise<void>
 export const ADDING: readonly Scenario[] = [
   {
     row: '`new Queue(name)`',
+    counterpart:
+      '`client.queue(name)`. **Until you configure it, a job has five attempts**, where BullMQ gives it one',
     differences: ['a job has five attempts**, where BullMQ gives it one'],
     settings: { backoffMs: 0 },
     async script(s) {
@@ -27,6 +29,8 @@ export const ADDING: readonly Scenario[] = [
   },
   {
     row: '`add(name, data)`',
+    counterpart:
+      '`publish(value)`. A job has no name, so put it in the value. A `Date` stays a `Date`, where BullMQ delivers a string',
     differences: ['A `Date` stays a `Date`, where BullMQ delivers a string'],
     async script(s) {
       const date = new Date(0);
@@ -38,6 +42,8 @@ export const ADDING: readonly Scenario[] = [
   },
   {
     row: '`addBulk(jobs)`',
+    counterpart:
+      'Several calls of `publish` before one `await`, or a [transaction](queues.md#publishing-in-a-transaction) to add all or none',
     async script(s) {
       const values = ['a', 'b'];
       const jobs = values.map((data) => ({ name: 'job', data }));
@@ -59,6 +65,8 @@ export const ADDING: readonly Scenario[] = [
   },
   {
     row: '`delay`',
+    counterpart:
+      '`delayMs`, or `at`, which may be in the past. A negative delay is rejected, where BullMQ runs the job at once',
     differences: ['A negative delay is rejected, where BullMQ runs the job at once'],
     async script(s) {
       await s.add('later', { delay: HOUR_MS }, { at: Date.now() + HOUR_MS });
@@ -75,6 +83,8 @@ export const ADDING: readonly Scenario[] = [
   },
   {
     row: '`priority`',
+    counterpart:
+      '`priority`, from 0 to 9. **A higher priority goes first**, and a job without one goes last. In BullMQ, both are the other way around',
     differences: [
       'A higher priority goes first**, and a job without one goes last. In BullMQ, both are the other way around',
     ],
@@ -89,6 +99,7 @@ export const ADDING: readonly Scenario[] = [
   },
   {
     row: '`attempts`',
+    counterpart: '`maxAttempts`, for one job or in `configure`. An interruption uses no attempt',
     async script(s) {
       await s.add('a', { attempts: 3 }, { maxAttempts: 3 });
       await s.run('a', FAILURE);
@@ -98,6 +109,8 @@ export const ADDING: readonly Scenario[] = [
   },
   {
     row: '`attempts: 1`',
+    counterpart:
+      '`maxAttempts: 1` and `configure({ redeliver: true })`. **Without `redeliver`, an interrupted job becomes a dead letter**, where BullMQ runs it again',
     settings: { redeliver: true },
     async script(s) {
       await s.add('a', { attempts: 1 }, { maxAttempts: 1 });
@@ -121,6 +134,8 @@ export const ADDING: readonly Scenario[] = [
   },
   {
     row: '`backoff` of type `exponential`',
+    counterpart:
+      '`configure({ backoffMs })`, for the whole queue. The [backoff](queues.md#retries-and-dead-letters) has no jitter, and stops growing at an hour',
     settings: { maxAttempts: 3, backoffMs: 1000 },
     async script(s) {
       await s.add('a', { attempts: 3, backoff: { type: 'exponential', delay: 1000 } });
@@ -129,6 +144,8 @@ export const ADDING: readonly Scenario[] = [
   },
   {
     row: '`backoff` of type `fixed`',
+    counterpart:
+      'Catch the error, and call `job.retry({ delayMs })`. Throw it in the last attempt, so that the dead letter records it',
     raftmq: (job, work) =>
       work().catch((error) => {
         if (job.attempt === job.maxAttempts) throw error;
@@ -150,6 +167,8 @@ export const ADDING: readonly Scenario[] = [
   },
   {
     row: '`removeOnComplete`',
+    counterpart:
+      '[`configure({ keepCompleted: { count, ageMs } })`](queues.md#results-and-progress), for the whole queue. **By default a completed job is removed**, where BullMQ keeps it',
     differences: ['By default a completed job is removed**, where BullMQ keeps it'],
     async script(s) {
       const exists = async (id: string) =>
@@ -176,6 +195,8 @@ export const ADDING: readonly Scenario[] = [
   },
   {
     row: '`removeOnFail`',
+    counterpart:
+      "`configure({ keepDead: { count, ageMs } })`, for the whole queue. `true` is a count of 0. BullMQ's `age` is in seconds, and applies only when another job fails",
     differences: ["BullMQ's `age` is in seconds, and applies only when another job fails"],
     async script(s) {
       await s.configure({ keepDead: { count: 0 } });

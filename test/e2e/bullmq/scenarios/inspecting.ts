@@ -15,6 +15,8 @@ async function fillStates(s: Trial): Promise<void> {
 export const INSPECTING: readonly Scenario[] = [
   {
     row: '`getJob(id)`',
+    counterpart:
+      "`get(id)` or `get({ key })`. A key does not find a dead letter, where BullMQ's custom ID does",
     differences: ["A key does not find a dead letter, where BullMQ's custom ID does"],
     async script(s) {
       const id = await s.add('a', { jobId: 'k', removeOnComplete: true }, { key: 'k' });
@@ -33,6 +35,8 @@ export const INSPECTING: readonly Scenario[] = [
   },
   {
     row: '`getJobs(types)`, `getJobCounts()`',
+    counterpart:
+      '`list({ state })`, `info()`. `waiting` and `prioritized` are `ready`, `active` is `running`, and `failed` is `dead`',
     async script(s) {
       await fillStates(s);
       await s.add('ready', { priority: 9 }, { priority: 0 });
@@ -50,6 +54,8 @@ export const INSPECTING: readonly Scenario[] = [
   },
   {
     row: '`timestamp`, `processedOn`, `finishedOn`, `failedReason`',
+    counterpart:
+      '`publishedAt`, `startedAt`, `completedAt` or `failedAt`, `reason`. A dead letter has no `startedAt`, where BullMQ keeps it. `reason` includes the stack, where BullMQ has only the message',
     differences: [
       'A dead letter has no `startedAt`, where BullMQ keeps it',
       '`reason` includes the stack, where BullMQ has only the message',
@@ -98,6 +104,8 @@ export const INSPECTING: readonly Scenario[] = [
   },
   {
     row: '`updateData` or `changeDelay` for a waiting job',
+    counterpart:
+      '`publish` with `key` and `replace`. It sets the value and all options again, including `repeat`, and adds the job if there is none. The job gets all its attempts again, where BullMQ keeps the count',
     differences: ['The job gets all its attempts again, where BullMQ keeps the count'],
     settings: { maxAttempts: 2, backoffMs: HOUR_MS },
     async script(s) {
@@ -128,6 +136,7 @@ export const INSPECTING: readonly Scenario[] = [
   },
   {
     row: '`promote()`',
+    counterpart: '`promote([id])`',
     settings: { maxAttempts: 2, backoffMs: HOUR_MS },
     async script(s) {
       const id = await s.add(
@@ -150,6 +159,8 @@ export const INSPECTING: readonly Scenario[] = [
   },
   {
     row: '`remove(id)`',
+    counterpart:
+      '`remove([id])` or `remove({ key })`. It also [cancels a running job](queues.md#cancelling-a-job), which BullMQ refuses',
     differences: [
       'It also [cancels a running job](queues.md#cancelling-a-job), which BullMQ refuses',
     ],
@@ -173,6 +184,7 @@ export const INSPECTING: readonly Scenario[] = [
   },
   {
     row: '`retryJobs()`',
+    counterpart: '`retryDead()`. A job gets all its attempts again, where BullMQ gives it one',
     differences: ['A job gets all its attempts again, where BullMQ gives it one'],
     async script(s) {
       await s.add('a', { attempts: 2 }, { maxAttempts: 2 });
@@ -190,6 +202,7 @@ export const INSPECTING: readonly Scenario[] = [
   },
   {
     row: '`pause()`, `resume()`',
+    counterpart: '`pause()`, `resume()`',
     async script(s) {
       await s.add('a');
       await s.start('a');
@@ -212,6 +225,8 @@ export const INSPECTING: readonly Scenario[] = [
   },
   {
     row: '`drain()`, `clean(0, 0, type)`',
+    counterpart:
+      '`purge({ state })`, with the state `ready` for `drain()`. Both keep repeating jobs',
     async script(s) {
       await upsert(s, 'daily', { pattern: DAILY }, { cron: DAILY });
       await fillStates(s);
@@ -242,6 +257,8 @@ export const INSPECTING: readonly Scenario[] = [
   },
   {
     row: '`obliterate()`',
+    counterpart:
+      '`delete()`. It also removes running jobs, for which BullMQ needs `force`. **It removes the settings too**, so call `configure` again, or use `purge({ keepRepeating: false })`',
     differences: ['It also removes running jobs, for which BullMQ needs `force`'],
     async script(s) {
       await upsert(s, 'daily', { pattern: DAILY }, { cron: DAILY });

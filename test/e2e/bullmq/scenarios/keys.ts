@@ -27,6 +27,8 @@ async function waitForTtl(s: Trial, id: string): Promise<void> {
 export const KEYS: readonly Scenario[] = [
   {
     row: '`jobId`',
+    counterpart:
+      '[`key`](queues.md#keys), which is a string. It is free once the job has completed or failed, whereas BullMQ ignores the ID until that job is removed',
     differences: [
       'It is free once the job has completed or failed, whereas BullMQ ignores the ID until that job is removed',
     ],
@@ -41,6 +43,7 @@ export const KEYS: readonly Scenario[] = [
   },
   {
     row: '`deduplication: { id }`',
+    counterpart: '`key`. A number is rejected, where BullMQ converts it to a string',
     differences: ['A number is rejected, where BullMQ converts it to a string'],
     async script(s) {
       const add = (value: string, id = '7') => s.add(value, { deduplication: { id } }, { key: id });
@@ -54,6 +57,8 @@ export const KEYS: readonly Scenario[] = [
   },
   {
     row: '`deduplication` with `keepLastIfActive`',
+    counterpart:
+      '`key` and `replace`. The new value also replaces a job that is waiting, is interrupted or needs a retry, where BullMQ runs the old value',
     differences: [
       'The new value also replaces a job that is waiting, is interrupted or needs a retry, where BullMQ runs the old value',
     ],
@@ -75,6 +80,8 @@ export const KEYS: readonly Scenario[] = [
   },
   {
     row: '`deduplication` with `extend` and `replace`, to debounce',
+    counterpart:
+      '`key`, `replace` and `delayMs`. A publish during a run waits for that run, and replaces it if it is interrupted. BullMQ adds an independent job',
     differences: [
       'A publish during a run waits for that run, and replaces it if it is interrupted. BullMQ adds an independent job',
     ],
@@ -99,6 +106,8 @@ export const KEYS: readonly Scenario[] = [
   },
   {
     row: '`deduplication` with `ttl`, to throttle',
+    counterpart:
+      "`once`. It always lasts 24 hours, where BullMQ's ID is free after `ttl`. For a shorter period, put its number in the key, such as the current minute",
     differences: ["always lasts 24 hours, where BullMQ's ID is free after `ttl`"],
     async script(s) {
       const add = (value: string, id = 'long', ttl = HOUR_MS) =>

@@ -4,6 +4,8 @@ import { HOUR_MS, type Scenario } from '../scenario.ts';
 export const LIMITS: readonly Scenario[] = [
   {
     row: '`limiter: { max, duration }`',
+    counterpart:
+      '[`configure({ rateLimit: { count, periodMs } })`](queues.md#rate-and-concurrency-limits), for all workers. Retries and repeated deliveries count',
     concurrency: 20,
     limiter: { max: 3, duration: HOUR_MS },
     async script(s) {
@@ -22,6 +24,7 @@ export const LIMITS: readonly Scenario[] = [
   },
   {
     row: '`setGlobalRateLimit(max, duration)`',
+    counterpart: 'The same setting',
     concurrency: 20,
     async script(s) {
       await s.call(
@@ -38,6 +41,7 @@ export const LIMITS: readonly Scenario[] = [
   },
   {
     row: '`setGlobalConcurrency(n)`',
+    counterpart: '`configure({ maxRunning })`',
     concurrency: 20,
     async script(s) {
       await s.call(

@@ -31,6 +31,7 @@ async function returnAsNamed(_: unknown, work: Work): Promise<unknown> {
 export const RESULTS: readonly Scenario[] = [
   {
     row: '`returnvalue`',
+    counterpart: '`result`. A job whose result cannot be stored completes, where BullMQ fails it',
     differences: ['A job whose result cannot be stored completes, where BullMQ fails it'],
     bullmq: returnAsNamed,
     raftmq: returnAsNamed,
@@ -52,6 +53,8 @@ export const RESULTS: readonly Scenario[] = [
   },
   {
     row: '`waitUntilFinished(events, ttl)`',
+    counterpart:
+      '[`result(id, { timeoutMs })`](queues.md#results-and-progress). It waits through retries, and rejects for a dead letter',
     async script(s) {
       await s.configure(KEEP);
       const id = await s.add('a', { attempts: 2 }, { maxAttempts: 2 });
@@ -72,6 +75,7 @@ export const RESULTS: readonly Scenario[] = [
   },
   {
     row: '`updateProgress(value)`',
+    counterpart: '`job.progress(value)`, which needs no `await`',
     async bullmq(job, work) {
       await job.updateProgress({ run: job.attemptsStarted });
       await work();
@@ -100,6 +104,7 @@ export const RESULTS: readonly Scenario[] = [
   },
   {
     row: '`getCompleted(start, end)`',
+    counterpart: "`list({ state: 'completed', reverse: true, offset, limit })`",
     async script(s) {
       await s.configure(KEEP);
       // BullMQ orders the jobs that complete in one millisecond by their IDs.

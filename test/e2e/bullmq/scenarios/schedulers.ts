@@ -56,6 +56,8 @@ function endSchedule(job: Job, queue: string): Promise<void> {
 export const SCHEDULERS: readonly Scenario[] = [
   {
     row: '`upsertJobScheduler(id, { pattern, tz })`',
+    counterpart:
+      '`publish(value, { key, repeat: { cron, timeZone } })`. **The default time zone is UTC**, where BullMQ uses that of the process. Runs never overlap, where BullMQ starts the next one beside a slow one',
     differences: ['The default time zone is UTC**, where BullMQ uses that of the process'],
     async script(s) {
       const findOffset = async () => {
@@ -95,6 +97,8 @@ export const SCHEDULERS: readonly Scenario[] = [
   },
   {
     row: '`upsertJobScheduler(id, { every })`',
+    counterpart:
+      "The same with `repeat: { everyMs }`. The first run is after one interval, whereas BullMQ's is at once",
     differences: ["The first run is after one interval, whereas BullMQ's is at once"],
     async script(s) {
       await upsert(s, 'hourly', { every: HOUR_MS }, { everyMs: HOUR_MS });
@@ -108,6 +112,7 @@ export const SCHEDULERS: readonly Scenario[] = [
   },
   {
     row: '`immediately`',
+    counterpart: '[Run the schedule now](queues.md#managing-schedules)',
     async script(s) {
       await upsert(s, 'a', { pattern: DAILY, immediately: true }, { cron: DAILY });
       await s.call(
@@ -120,6 +125,7 @@ export const SCHEDULERS: readonly Scenario[] = [
   },
   {
     row: '`startDate`',
+    counterpart: 'Let the handler return at once if `job.tickAt` is earlier',
     raftmq: async (job, work) => Number(job.tickAt) < Number(job.value) || (await work()),
     async script(s) {
       const startDate = Date.now() + 4000;
@@ -136,6 +142,8 @@ export const SCHEDULERS: readonly Scenario[] = [
   },
   {
     row: '`endDate`',
+    counterpart:
+      'Let the handler [end the job](queues.md#delayed-and-repeating-jobs) if `job.tickAt` is later',
     raftmq: (job, work, _, queue) =>
       Number(job.tickAt) > Number(job.value) ? endSchedule(job, queue) : work(),
     async script(s) {
@@ -162,6 +170,8 @@ export const SCHEDULERS: readonly Scenario[] = [
   },
   {
     row: '`limit`',
+    counterpart:
+      'Let the handler `increment` a key if `job.delivery` is 1, and end the job when the count exceeds the limit',
     async raftmq(job, work, client, queue) {
       const isOver = job.delivery === 1 && (await client.increment(`runs/${job.id}`)).value > 2;
       await (isOver ? endSchedule(job, queue) : work());
@@ -175,6 +185,8 @@ export const SCHEDULERS: readonly Scenario[] = [
   },
   {
     row: '`getJobScheduler(id)`, `getJobSchedulers()`',
+    counterpart:
+      '`get({ key })`, [`list({ repeating: true })`](queues.md#managing-schedules). `next` is `readyAt`. It is missing while a run is due or running, where BullMQ always has a time',
     differences: ['It is missing while a run is due or running, where BullMQ always has a time'],
     async script(s) {
       await s.add('ordinary', { delay: HOUR_MS }, { delayMs: HOUR_MS, key: 'ordinary' });
@@ -189,6 +201,8 @@ export const SCHEDULERS: readonly Scenario[] = [
   },
   {
     row: '`removeJobScheduler(id)`',
+    counterpart:
+      '`remove({ key })`. A run that has begun is [cancelled](queues.md#cancelling-a-job), where BullMQ keeps it as an ordinary job',
     differences: [
       'A run that has begun is [cancelled](queues.md#cancelling-a-job), where BullMQ keeps it as an ordinary job',
     ],

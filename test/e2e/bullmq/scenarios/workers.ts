@@ -7,6 +7,7 @@ import { LOCK_MS, type Scenario } from '../scenario.ts';
 export const WORKERS: readonly Scenario[] = [
   {
     row: '`new Worker(name, handler, { concurrency })`',
+    counterpart: '`work(handler, { concurrency })`',
     concurrency: 2,
     async script(s) {
       for (const value of ['a', 'a', 'b']) await s.add(value);
@@ -20,6 +21,8 @@ export const WORKERS: readonly Scenario[] = [
   },
   {
     row: '`job.data`, `job.attemptsMade`, `job.attemptsStarted`',
+    counterpart:
+      '`job.value`, `job.attempt`, `job.delivery`. `attempt` counts from 1, where BullMQ counts from 0',
     differences: ['`attempt` counts from 1, where BullMQ counts from 0'],
     async script(s) {
       const base = s.differ(0, 1);
@@ -36,6 +39,8 @@ export const WORKERS: readonly Scenario[] = [
   },
   {
     row: '`updateData` in a handler',
+    counterpart:
+      '[Save the progress](queues.md#saving-progress) in a key. A dead letter has the original value, where BullMQ shows the saved one',
     async bullmq(job, work) {
       const { data } = job;
       await job.updateData('saved');
@@ -58,6 +63,8 @@ export const WORKERS: readonly Scenario[] = [
   },
   {
     row: 'The events `failed` and `error`',
+    counterpart:
+      '`onError`, which also gets notices about jobs that have not failed. See [events](migrating.md#events)',
     // The deletion of its queue cancels a job of raftmq, which is no error. A second `ack` is one.
     raftmq: async (job, work) => {
       await work();
@@ -83,6 +90,7 @@ export const WORKERS: readonly Scenario[] = [
   },
   {
     row: '`UnrecoverableError`',
+    counterpart: '`job.fail(reason)`',
     bullmq: (_, work) => work().catch(() => Promise.reject(new UnrecoverableError(FAILURE))),
     raftmq: (job, work) => work().catch(() => job.fail(FAILURE)),
     async script(s) {
@@ -94,6 +102,7 @@ export const WORKERS: readonly Scenario[] = [
   },
   {
     row: '`moveToDelayed` with `DelayedError`',
+    counterpart: '`job.snooze(delayMs)`',
     async bullmq(job, work) {
       if ((await work()) !== 'snooze') return;
       await job.moveToDelayed(Date.now() + 1000, job.token);
@@ -112,6 +121,7 @@ export const WORKERS: readonly Scenario[] = [
   },
   {
     row: '`lockDuration`',
+    counterpart: '`ttlMs`',
     async script(s) {
       await s.add('a');
       const { startedAt } = await s.start('a');
@@ -124,8 +134,10 @@ export const WORKERS: readonly Scenario[] = [
   },
   {
     row: 'Stalled jobs, `maxStalledCount`',
+    counterpart:
+      'No setting. A job is dead after five [crashes](queues.md#crashes), and shutdowns only delay it. BullMQ fails it after two of either',
     differences: [
-      'A job is dead after five [crashes](queue-failures.md#crashes), and shutdowns only delay it. BullMQ fails it after two of either',
+      'A job is dead after five [crashes](queues.md#crashes), and shutdowns only delay it. BullMQ fails it after two of either',
     ],
     async script(s) {
       await s.add('a');
@@ -146,6 +158,7 @@ export const WORKERS: readonly Scenario[] = [
   },
   {
     row: '`worker.close()`',
+    counterpart: '`worker.close()`',
     async script(s) {
       for (const value of ['a', 'b', 'c']) await s.add(value);
       await s.runDisturbed('a');
@@ -160,6 +173,8 @@ export const WORKERS: readonly Scenario[] = [
   },
   {
     row: '`worker.close(true)`',
+    counterpart:
+      '`worker.close({ waitMs: 0 })`. The running jobs return at once, where BullMQ waits for them to stall',
     differences: ['The running jobs return at once, where BullMQ waits for them to stall'],
     async script(s) {
       await s.add('a');

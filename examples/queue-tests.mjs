@@ -1,19 +1,15 @@
-# Testing code that uses queues
-
-`testCluster` from `raftmq/testing` runs real nodes inside the test process, so [queues](queues.md) need no mock. Instead of sleeping, await
-[`queue.idle()`](api/raftmq.md#queueidle), which resolves when no job is ready, running or waiting for a retry. `cluster.advance(ms)` moves the cluster's time
-forward, so that delayed jobs become ready.
-
-The following file runs with `node --test`. Other test runners work too.
-
-```js
+/**
+ * Tests of code that uses a queue, on a real node and without sleeping. Other test runners work too.
+ *
+ *     node --test examples/queue-tests.mjs
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { testCluster } from 'raftmq/testing';
 
 const HOUR = 3_600_000;
 
-async function setUp(t, handler = (job) => {}) {
+async function setUp(t, handler = () => {}) {
   const cluster = await testCluster({ size: 1 });
   t.after(() => cluster.close());
   const queue = cluster.client.queue('emails');
@@ -71,24 +67,3 @@ test('a repeating job runs at each tick until it is removed', async (t) => {
   }
   assert.deepEqual(sent, ['digest', 'digest']);
 });
-```
-
-## What `advance` does
-
-- **It skips the time in one step**, as if the application were suspended. A repeating job runs once for all the ticks in
-  that time, and a failing job is retried once. To see each run, call `advance` and `idle({ retries: false })` in a loop.
-- **It moves the wall clock** of the nodes, and of their clients in this process only. The code under test
-  can connect to `cluster.endpoints` itself. The clock starts at the real time. `Date.now()` does not move, so after an `advance`, prefer `delayMs` to `at`.
-- **It expires leases**, locks and TTLs. A worker that holds a job for longer than its `ttlMs` loses it, which counts as a crash, so call
-  `idle` first. Workers without jobs are not affected.
-
-`advance` needs the default `async` runtime.
-
-## What `idle` waits for
-
-A delayed job waits for a *retry* if it has started since it was published, or since its last tick. That covers a backoff, `job.retry({ delayMs })`, a snooze,
-a delay after interruptions, and the further attempts of a repeating job. `idle` waits for those, however long they take, and `info().retrying` counts them.
-It does not wait for a *scheduled* job, which has a `delayMs`, an `at` or a next tick. With `{ retries: false }`, it ignores all delayed jobs.
-
-`idle` looks at one queue. For a pipeline, await the queues in the order in which jobs pass through them. Another client's publishes count
-once they have resolved. A queue with ready jobs never becomes idle if it is paused or has no worker, so pass `timeoutMs`.

@@ -36,7 +36,7 @@ const DESCRIPTIONS: Readonly<Record<SettingPath, string>> = {
   'db.historyRevs':
     'The number of changes retained for `changes` requests and for watchers that reconnect.',
   'db.historyBytes':
-    'The maximum total size of the keys and values in the retained changes. With the default, a node keeps no more than twice the size of its data, or 32 MiB if that is larger. A small disk keeps less (docs/disk-space.md).',
+    'The maximum total size of the keys and values in the retained changes. With the default, a node keeps no more than twice the size of its data, or 32 MiB if that is larger. A small disk keeps less (docs/deployment.md#disk-space).',
   'db.quotaBytes':
     'The limit on the total size of all keys, values and jobs, or 0 for no limit. A write that would exceed it is rejected with `NO_SPACE`.',
   'db.memtableBytes':

@@ -75,7 +75,7 @@ const SCHEMA = {
 } as const;
 
 /**
- * The settings of a node (docs/settings.md). `createConfig` validates them and adds the defaults.
+ * The settings of a node (docs/deployment.md#settings). `createConfig` validates them and adds the defaults.
  */
 export type Config = ValuesOf<typeof SCHEMA>;
 type ValuesOf<Section> = {

@@ -1,4 +1,4 @@
-# Build from the root of a checkout: docker build -f deploy/Dockerfile -t raftmq:0.9.0 .
+# Build from the root of a checkout: docker build -f deploy/Dockerfile -t raftmq:0.10.0 .
 # The image has no secret. Pass RAFTMQ_SECRET to each container: docker run --env-file FILE
 
 FROM node:26-slim AS build

@@ -1,2 +1,2 @@
-/** The adapter for Socket.IO is part of the package. See docs/socket-io.md. */
+/** The adapter for Socket.IO is part of the package. See docs/integrations.md#socketio. */
 export { createAdapter } from 'raftmq/socket.io';

@@ -1,6 +1,6 @@
 // Prints the events of a node, received over a SUB socket, as an RxJS stream. Ctrl-C stops it.
 //   node dist/examples/subscriber.js [ENDPOINT [TOPIC_PREFIX...]]
-// Each event is two frames, a topic and a msgpack map; see docs/events.md. A PUB socket drops
+// Each event is two frames, a topic and a msgpack map; see docs/protocol.md#events. A PUB socket drops
 // events when a subscriber is slow or disconnected. To miss no change of a key, see watch.ts.
 import { unpack } from 'msgpackr';
 import { defer, finalize, fromEvent, map, merge, type Observable, takeUntil } from 'rxjs';

@@ -27,7 +27,8 @@ groups:
             No majority of the voters can reach each other. Acknowledged writes are safe. Start the nodes that are
             down: RaftmqNodeDown names them, and the last error in each log gives the reason. If all nodes are
             running, check /readyz and look for peer.down in the logs, which points to the network or a firewall. Only
-            if a majority of the disks is permanently lost, stop the remaining nodes and follow docs/backup.md.
+            if a majority of the disks is permanently lost, stop the remaining nodes and follow
+            docs/operating.md#recovering-from-a-lost-majority.
             `raftmq recover DATA/N --cluster NAME --data DIR` prints the plan.
 
       - alert: RaftmqRequestsFail
@@ -189,7 +190,7 @@ groups:
             differing in /status names it until then. If no node has stopped, there is no such majority: start the
             voters that are down, and follow docs/troubleshooting.md#databases-that-differ. The cause is disk or
             memory corruption, a bug in raftmq, or the code of an embedded machine
-            (docs/deploying-state-machines.md#states-that-differ).
+            (docs/state-machines.md#states-that-differ).
 
       # The node finds damage before its first scrape, so a counter would never be seen to increase.
       - alert: RaftmqDatabaseDamaged
@@ -242,7 +243,7 @@ groups:
             At the quota, or if too few voters have space, publishes and then other writes that add data fail with
             NO_SPACE. `raftmq health` shows the data and the limit of each such node. Delete keys, or drain or purge
             queues. For the limit disk, you can also free up space on that disk or enlarge it, and for the limit
-            quota, raise db.quotaBytes on all nodes. The cluster recovers by itself. See docs/disk-space.md.
+            quota, raise db.quotaBytes on all nodes. The cluster recovers by itself. See docs/operating.md#full-disks.
 
       # Publishes end at 90% of a limit, and a node warns from 85%.
       - alert: RaftmqSpaceLow
@@ -259,7 +260,7 @@ groups:
             Publishes fail with NO_SPACE from 90% of the limit, and other writes that add data from 100%. Delete keys,
             or drain or purge queues. The limit disk is about a fifth of the space that other programs leave, so you
             can also remove their files or enlarge the volume. For the limit quota, raise db.quotaBytes. If only one
-            node is near its quota, `raftmq health` shows whether the settings differ. See docs/disk-space.md.
+            node is near its quota, `raftmq health` shows whether the settings differ. See docs/operating.md#full-disks.
 
       - alert: RaftmqDiskFull
         expr: |
@@ -454,7 +455,7 @@ groups:
             No node has sent a complete backup for more than a day. Read the log of the backup job, which is the unit
             raftmq-backup.service under systemd, and the CronJob raftmq-backup in Kubernetes. Typical causes are a
             backup volume that is full or not mounted, outdated endpoints, and a key that the job cannot read. If
-            there is no such job, set one up as docs/backup.md describes.
+            there is no such job, set one up as docs/operating.md#scheduling-backups describes.
 
       # Each restart of a key rotation causes a few rejections. A node with a wrong key causes them all the time.
       - alert: RaftmqNodesRefused

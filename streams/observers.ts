@@ -26,7 +26,7 @@ export type Observed = Changes & {
   readonly snapshotEvent$: Observable<SnapshotEvent>;
 };
 
-/** Publishes the events in docs/events.md, and the reports for dashboards. */
+/** Publishes the events in docs/protocol.md#events, and the reports for dashboards. */
 export function publishEvents(
   { shutdown }: Pick<RaftContext, 'shutdown'>,
   publisher: EventPublisher,

@@ -1,6 +1,6 @@
 /**
  * `npm run benchmark -- everyday`: measures what light loads and growing data cost in CPU time, memory and
- * disk writes, beside BullMQ and etcd. docs/internals/benchmarks.md describes the rows. It needs Linux.
+ * disk writes, beside BullMQ and etcd. `--help` lists the rows. It needs Linux.
  */
 import { matching } from '../../config/values.ts';
 import { BenchError } from '../../lib/cli/bench/errors.ts';

@@ -26,7 +26,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: raftmq:0.9.0
+              image: raftmq:0.10.0
               # The oldest backups are deleted first, to make room. The newest 13 are always kept.
               command:
                 - sh

@@ -38,7 +38,7 @@ spec:
                   matchLabels: { app.kubernetes.io/name: raftmq, app.kubernetes.io/component: node }
       containers:
         - name: raftmq
-          image: raftmq:0.9.0
+          image: raftmq:0.10.0
           # Node IDs start at 1, so pod raftmq-0 is node 1.
           command:
             - sh
@@ -120,6 +120,6 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          # docs/disk-space.md says how large a volume must be for your data, and docs/kubernetes.md
+          # docs/deployment.md#disk-space says how large a volume must be for your data, and docs/kubernetes.md
           # how to enlarge it.
           requests: { storage: 10Gi }

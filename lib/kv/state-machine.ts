@@ -75,7 +75,7 @@ export type KvLimits = {
 };
 
 /**
- * Opens the key-value state machine, which implements the operations in docs/protocol.md. It uses
+ * Opens the key-value state machine, which implements the operations in docs/api/operations.md. It uses
  * these tables:
  *
  * - `keys`: the current keys and values (`KeyTable`)

@@ -1,4 +1,4 @@
-/** The fields of `call` and `query` requests and their replies (docs/replicating-state.md). */
+/** The fields of `call` and `query` requests and their replies (docs/state-machines.md). */
 import { unpack } from '../protocol/msgpack/decode.ts';
 import { pack, packNamed } from '../protocol/msgpack/encode.ts';
 import { Raw } from '../protocol/msgpack/raw.ts';

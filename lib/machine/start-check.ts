@@ -71,6 +71,6 @@ export function stateDiffersError(
       'node has stopped without storing it. If a handler has changed, run the previous code on every node, and ' +
       'make the change under a new `version`. If this error then remains, the states had already diverged: delete ' +
       `${directory} to start the node anyway, and restore a backup of the node that you trust ` +
-      '(docs/deploying-state-machines.md#states-that-differ)',
+      '(docs/state-machines.md#states-that-differ)',
   );
 }

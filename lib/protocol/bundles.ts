@@ -1,7 +1,7 @@
 /**
  * A bundle carries any number of channels from a node to one subscriber on a single topic. libzmq walks
  * all subscribed topics whenever a connection closes, so a topic for each channel would block the node.
- * See docs/internals/broadcast.md#channels.
+ * See docs/internals/design-decisions.md#channels.
  */
 
 import { type NumberedValues, type Numbering, SYNC_TOPIC_PREFIX } from './channels.ts';

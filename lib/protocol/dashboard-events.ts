@@ -162,7 +162,7 @@ export type QueueResults = {
 export type GroupRow = Pick<WireGroup, 'group' | 'ready' | 'running' | 'delayed' | 'paused'>;
 export type GroupDetails = WireGroup & { readonly waits: readonly string[] };
 
-/** A record of `queue.jobs` (docs/protocol.md), with previews of its value, result and progress. */
+/** A record of `queue.jobs` (docs/api/operations.md), with previews of its value, result and progress. */
 export type JobRow = WireRecord<string>;
 
 export type JobListing =

@@ -20,7 +20,7 @@ export const HEARTBEAT_TOPIC = 'raft.heartbeat';
 /** Peers subscribe to this topic too, so that they do not wait for a leader that has stepped down. */
 export const ROLE_TOPIC = 'raft.role';
 
-/** The fields of each topic's events, in addition to EventHeader (docs/events.md). */
+/** The fields of each topic's events, in addition to EventHeader (docs/protocol.md#events). */
 export type EventFields = {
   readonly 'raft.heartbeat': ReturnType<typeof createHeartbeatFields>;
   readonly 'raft.role': { readonly role: string; readonly term: Term };

@@ -1,6 +1,6 @@
 import type { NodeId } from '../raft/types.ts';
 
-/** A failed health check of a member. docs/monitoring.md lists the checks. */
+/** A failed health check of a member. docs/operating.md#health lists the checks. */
 export type Problem = {
   readonly node: NodeId;
   /** A newer release may report checks that this one does not know. */

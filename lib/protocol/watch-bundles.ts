@@ -1,7 +1,7 @@
 /**
  * A watch bundle is a set of keys and prefixes that a node publishes as if they were one prefix. Like
  * a bundle of channels (bundles.ts), it spares libzmq a topic for each member. It starts empty, and
- * exists while its topics have a subscriber. See docs/internals/client.md#watches.
+ * exists while its topics have a subscriber. See docs/internals/design-decisions.md#watches.
  */
 
 import { SYNC_TOPIC_PREFIX } from './channels.ts';

@@ -24,7 +24,7 @@ import type { Millis } from './types.ts';
  * When a proposal starts or renews a TTL, log time lags real time by less than `CLOCK_STEP_MS`.
  *
  * A clock entry can also hold the wall clock, from which the database learns of downtime
- * (docs/internals/time.md).
+ * (docs/internals/design-decisions.md#time).
  */
 export const CLOCK_STEP_MS: Millis = 100;
 

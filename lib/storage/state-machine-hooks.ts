@@ -121,7 +121,7 @@ export type DigestTracker = Inlined<{
   compare(node: NodeId, theirs: readonly StateDigest[]): DigestComparison | null;
 }>;
 
-/** What the node needs to know about the time of the key-value database (docs/internals/time.md). */
+/** What the node needs to know about the time of the key-value database (docs/internals/design-decisions.md#time). */
 export type ClusterTime = {
   /** Returns the time without downtime. */
   logTime(): number;

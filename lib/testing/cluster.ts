@@ -153,7 +153,7 @@ export class TestCluster<Node extends TestNode> {
    * running nodes. Sessions and leases expire too, as if their clients had paused for that long.
    *
    * Without a machine, it also moves the wall clock of the nodes and of their clients in this process,
-   * so repeating jobs tick (docs/testing-queues.md).
+   * so repeating jobs tick (docs/queues.md#testing).
    */
   async advance(ms: number): Promise<void> {
     if (!(typeof ms === 'number' && ms >= 0 && ms <= ADVANCE_MS_MAX)) {

@@ -2,7 +2,7 @@ import type { Keyring } from '../auth/keyring.ts';
 import type { Principal } from './authenticator.ts';
 
 /**
- * The sockets of one node, exposed as functions and async iterables (docs/internals/zeromq.md).
+ * The sockets of one node, exposed as functions and async iterables (docs/internals/design-decisions.md#zeromq).
  *
  *     peer port       ROUTER  binds     receives peer messages; never sends
  *     peer link       DEALER  connects  sends to one peer; sets no routing ID; never receives

@@ -360,7 +360,7 @@ export const TEMPLATES: Readonly<Record<string, Template | ((fields: LogFields) 
   'peer.former':
     'this node runs as a cluster of its own, but node {id} is in another cluster that knows ' +
     'member {self} with a different data directory. If this node has lost its data, stop it, keep ' +
-    'the directories of all nodes, and see "Two clusters with one name" in docs/membership.md',
+    'the directories of all nodes, and see docs/troubleshooting.md#two-clusters-with-one-name',
   'bootstrap.waiting': describeBootstrapWait('{nodes}'),
   'peer.unusable': 'cannot connect to a member: {problem}',
   'members.differ':

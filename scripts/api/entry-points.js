@@ -11,7 +11,7 @@ export const ENTRY_POINTS = [
     path: 'dist/declarations/streams/index.d.ts',
     page: 'node',
     summary:
-      'Runs nodes in your process. [Embedded nodes](../embedded-nodes.md) and [Replicating your own state](../replicating-state.md) are the guides to it.',
+      'Runs nodes in your process. [Embedded nodes](../embedded-nodes.md) and [State machines](../state-machines.md) are the guides to it.',
   },
   {
     name: 'raftmq/http',
@@ -23,20 +23,20 @@ export const ENTRY_POINTS = [
     name: 'raftmq/socket.io',
     path: 'dist/declarations/lib/socket-io/index.d.ts',
     page: 'socket-io',
-    summary: 'Connects the replicas of a [Socket.IO](../socket-io.md) server.',
+    summary: 'Connects the replicas of a [Socket.IO](../integrations.md#socketio) server.',
   },
   {
     name: 'raftmq/bull-board',
     path: 'dist/declarations/lib/bull-board/index.d.ts',
     page: 'bull-board',
-    summary: 'Shows work queues in [Bull Board](../bull-board.md).',
+    summary: 'Shows work queues in [Bull Board](../integrations.md#bull-board).',
   },
   {
     name: 'raftmq/testing',
     path: 'dist/declarations/lib/testing/index.d.ts',
     page: 'testing',
     summary:
-      'Runs a real cluster inside a test. See [Testing queues](../testing-queues.md) and [Testing a state machine](../testing-state-machines.md).',
+      'Runs a real cluster inside a test. The guides to [queues](../queues.md#testing) and [state machines](../state-machines.md#testing) have examples.',
   },
   {
     name: 'raftmq/sim',
@@ -45,6 +45,6 @@ export const ENTRY_POINTS = [
     // Its types refer to the whole state of the Raft core, which is neither listed nor checked.
     exposesInternals: true,
     summary:
-      'Tests a state machine in the deterministic simulator. See [Testing a state machine](../testing-state-machines.md#simulating-faults).',
+      'Tests a state machine in the deterministic simulator. [State machines](../state-machines.md#simulating-faults) has an example.',
   },
 ];

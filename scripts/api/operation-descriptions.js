@@ -250,7 +250,7 @@ export const DESCRIPTIONS = {
   },
   call: {
     summary:
-      'Runs a command of an embedded [state machine](../replicating-state.md#calling-commands-and-queries).',
+      'Runs a command of an embedded [state machine](../state-machines.md#calling-commands-and-queries).',
     ownArgs: {
       ...MACHINE_ARGS,
       once: { expected: 'a string of 1 to 1024 characters', optional: true },
@@ -317,7 +317,7 @@ export const DESCRIPTIONS = {
     result: { index: INTEGER, bytes: INTEGER },
     details: [
       '`NOT_READY` means that nothing has been applied yet, and `NO_SPACE` that the snapshot does not fit. `raftmq backup` uses further arguments, ' +
-        'which `docs/internals/snapshots.md` describes.',
+        'which `docs/internals/design-decisions.md#snapshots` describes.',
     ],
   },
   defrag: {

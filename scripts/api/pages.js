@@ -22,7 +22,7 @@ function simplify(markdown) {
       owner = title;
       return heading;
     })
-    .replace(/(?<![/\w])docs\/((?:api\/)?[\w-]+\.md)/g, '[$1](../$1)');
+    .replace(/(?<![/\w])docs\/((?:api\/)?[\w-]+\.md(?:#[\w-]+)?)/g, '[$1](../$1)');
 }
 
 /** Lists the headings of a page with the anchors that GitHub gives them. */

@@ -8,7 +8,7 @@ import { renderProtocolPages } from './protocol-pages.js';
 function formatSettings() {
   return formatPage(
     'Reference: settings',
-    '[Configuring a node](../settings.md) explains how to set these, and which ones depend on each other.',
+    '[Deploying a cluster](../deployment.md#settings) explains how to set these.',
     formatTable(
       ['Setting', 'Default', 'Description'],
       describeSettings().map(({ path, defaultValue, description, expected }) => [
@@ -24,7 +24,7 @@ function formatMetrics() {
   return formatPage(
     'Reference: metrics',
     'Names that end in `_total` are counters, those that end in `_duration_seconds` or `_delay_seconds` are histograms, and ' +
-      'the others are gauges. [Monitoring](../monitoring.md#metrics) lists the values of the labels.',
+      'the others are gauges.',
     formatTable(
       ['Metric', 'Description'],
       Object.keys(METRICS)

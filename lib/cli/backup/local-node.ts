@@ -34,7 +34,7 @@ export type LocalNode = {
 
 const AS_IS_ADVICE = 'use --as-is to copy its latest snapshot, which may lack acknowledged writes';
 
-/** Backs up the node in a data directory, whether it is running or stopped (docs/backup.md). */
+/** Backs up the node in a data directory, whether it is running or stopped (docs/operating.md#backups). */
 export async function backUpLocalNode(
   local: LocalNode,
   context: BackupContext,

@@ -1,4 +1,4 @@
-/** The argument and result types of the client's methods. See docs/protocol.md. */
+/** The argument and result types of the client's methods. See docs/api/operations.md. */
 
 import type { OPERATIONS } from '../../protocol/client/operations.ts';
 
@@ -387,7 +387,7 @@ export type Status = {
   readonly awaited?: readonly number[];
   /** The members from which no direct message has arrived lately. Absent if there are none. */
   readonly silent?: readonly number[];
-  /** The results of the health checks (docs/monitoring.md). */
+  /** The results of the health checks (docs/operating.md#health). */
   readonly health?: {
     /** The node's failed checks. A leader adds those that it observes in the other members. */
     readonly problems: readonly {
@@ -398,7 +398,7 @@ export type Status = {
     /** How many more voters can fail without affecting writes. Only a leader reports it. */
     readonly failuresTolerated?: number;
   };
-  /** The node's disk space in bytes, and the limit that `node` has reached (docs/disk-space.md). */
+  /** The node's disk space in bytes, and the limit that `node` has reached (docs/operating.md#full-disks). */
   readonly space?: {
     readonly free?: number;
     readonly required: number;

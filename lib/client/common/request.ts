@@ -3,7 +3,7 @@ import { describeValue } from '../../util/describe-value.ts';
 import { type ClientErrorReply, clientErrorReply, RaftmqError } from './error.ts';
 import type { ANY_VERSION, RELAYED } from './internal-options.ts';
 
-/** The named arguments of an operation, as listed in docs/protocol.md. */
+/** The named arguments of an operation, as listed in docs/api/operations.md. */
 export type Arguments = { readonly [name: string]: unknown };
 /** The fields of a successful reply, without the request ID. */
 export type Result = { readonly [field: string]: unknown };

@@ -1,6 +1,6 @@
 /**
  * Opens the sockets of a client. zeromq.js aborts the process if a thread ends while it loads, runs a call or
- * has a pending `receive`, so a worker thread never loads it (docs/internals/embedding.md#worker-threads).
+ * has a pending `receive`, so a worker thread never loads it (docs/internals/design-decisions.md#worker-threads).
  */
 import { createRequire } from 'node:module';
 import { isMainThread } from 'node:worker_threads';

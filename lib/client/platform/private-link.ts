@@ -24,7 +24,7 @@ export type PrivateLinkEnds = {
 };
 
 /**
- * The application's end of the link to its own node (docs/internals/embedding.md). It replaces the
+ * The application's end of the link to its own node (docs/internals/design-decisions.md#embedding). It replaces the
  * ZeroMQ sockets to that node's endpoints. A node that starts again within its process, in order to
  * join a cluster, has closed the link, so the sockets then dial those endpoints.
  */

@@ -60,7 +60,7 @@ function describeOperation(op: string, args: ArgumentTable): object {
     parameters: [...describeQuery(COMMON_QUERY), ...headers],
     requestBody: { required: true, content: describeJson(describeArguments(args)) },
     responses: describeResponses(
-      'The result, whose fields docs/protocol.md explains.',
+      'The result, whose fields docs/api/operations.md explains.',
       describeJson(describeFields({ ok: { type: 'boolean', const: true }, ...result })),
     ),
   };

@@ -15,7 +15,7 @@ import {
 } from '../../protocol/client/queue-fields.ts';
 import { LEASE, TEXT, VALUE } from './schemas.ts';
 
-/** The schema of each field. A name that ends in `?` is optional, as in docs/protocol.md. */
+/** The schema of each field. A name that ends in `?` is optional, as in docs/api/operations.md. */
 export type Fields = Readonly<Record<string, object>>;
 
 const INTEGER = { type: 'integer', format: 'int64' };

@@ -12,7 +12,7 @@ export type KvDatabase = LogTime & {
   readonly sessions: SessionTable;
   readonly state: KvState;
   readonly queues: QueueStore;
-  /** Cluster time in ms: log time plus downtime. Keys and jobs follow it (docs/internals/time.md). */
+  /** Cluster time in ms: log time plus downtime. Keys and jobs follow it (docs/internals/design-decisions.md#time). */
   now: number;
   /** The number of clock entries applied since the database was opened. */
   entries: number;

@@ -40,7 +40,7 @@ type WriteHandlers = {
 
 /**
  * @param id The ID for a session, lease or claim that the write creates.
- * @returns The reply fields (docs/protocol.md) except `index`, or an error reply if the write had
+ * @returns The reply fields (docs/api/operations.md) except `index`, or an error reply if the write had
  * no effect.
  */
 type Handler<Command> = (

@@ -64,7 +64,7 @@ export type Rules<Database extends { readonly queues: unknown }> = {
     command: { readonly op: string; readonly repeating?: boolean | null; readonly group?: unknown },
   ): ErrorReply | null;
 
-  // Time (docs/internals/time.md)
+  // Time (docs/internals/design-decisions.md#time)
   readonly hasClusterTime: boolean;
   /** Applies the wall clock of a clock entry before anything expires, and returns the downtime to add. */
   recordWallClock(database: Database, range: WallRange | null): number;

@@ -42,7 +42,7 @@ const BACKLOG_HORIZON_MS = 240_000;
 /** The part of the database that the operations of queues use. */
 export type QueueDatabase = {
   readonly queues: QueueStore;
-  /** Cluster time in ms (docs/internals/time.md). */
+  /** Cluster time in ms (docs/internals/design-decisions.md#time). */
   readonly now: number;
   readonly lagMs: () => number;
   readonly state: { readonly leases: { has(id: number): boolean; hasOwner(id: number): boolean } };

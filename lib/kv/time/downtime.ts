@@ -1,5 +1,5 @@
 /**
- * Keeps cluster time in step with the wall clock (docs/internals/time.md). Log time stops while the
+ * Keeps cluster time in step with the wall clock (docs/internals/design-decisions.md#time). Log time stops while the
  * cluster is down, so the rest of the time that the voters' clocks confirm is added as downtime.
  */
 import { CLOCK_STEP_MS, WALL_TOLERANCE_MS, type WallRange } from '../../raft/log-clock.ts';

@@ -1,7 +1,7 @@
 import { PLAIN_READ, WRITE } from './operation-kinds.ts';
 
 /**
- * The operations of a machine from `defineMachine` (docs/replicating-state.md). Their rows select
+ * The operations of a machine from `defineMachine` (docs/state-machines.md). Their rows select
  * the role, sessions and retries. The machine validates its own arguments, and the database has
  * neither.
  */

@@ -24,7 +24,7 @@ import { READ_OPTIONS } from './read-options.ts';
 import { OFFERED_ID_COUNT } from './sessions.ts';
 
 /**
- * Describes one client operation (docs/protocol.md). Parsing, routing, authorization, retries and
+ * Describes one client operation (docs/api/operations.md). Parsing, routing, authorization, retries and
  * the CLI are all driven by the OPERATIONS table. Database operations are implemented in
  * lib/kv: key-steps.ts, writes.ts and reads.ts.
  */

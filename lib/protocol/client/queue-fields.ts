@@ -242,7 +242,7 @@ const TEXT = { type: 'string' } as const;
 const VALUE = { type: 'value' } as const;
 const REPEAT = { type: 'repeat' } as const;
 
-/** The state of a queue, as `queue.info` and `queue.list` report it (docs/protocol.md). */
+/** The state of a queue, as `queue.info` and `queue.list` report it (docs/api/operations.md). */
 export const QUEUE_SUMMARY = {
   queue: { ...TEXT, isAlwaysSet: true, libraryName: 'name' },
   ready: INTEGER,

@@ -122,7 +122,7 @@ export const FEATURES = {
   scheduleUpdates: 11,
   /** A failed run always leaves a notice, and `queue.forward` names its queues (see lib/kv/queues/dead-letters/notices.ts). */
   waitingNotices: 11,
-  /** Keys and jobs follow cluster time, which counts downtime (see docs/internals/time.md). */
+  /** Keys and jobs follow cluster time, which counts downtime (see docs/internals/design-decisions.md#time). */
   clusterTime: 11,
   /** `lease.revoke` accepts `crashed` (see lib/server/embed/ended-workers.ts). */
   crashReports: 11,

@@ -31,7 +31,7 @@ type Tally = {
 };
 
 /**
- * Logs administrative and bulk-destructive requests (docs/logging.md#audit-events). A request is
+ * Logs administrative and bulk-destructive requests (docs/operating.md#audit-events). A request is
  * logged when it is admitted, so that it leaves a trace even if the node does not see its outcome.
  *
  * Each key has its own limit for each operation, so a flood hides only requests like itself. The

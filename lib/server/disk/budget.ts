@@ -1,4 +1,4 @@
-/** The division of a node's disk space. docs/disk-space.md states the rule for each share. */
+/** The division of a node's disk space. docs/deployment.md#disk-space states the rule for each share. */
 import { LARGE_WRITE_FACTOR } from '../../raft/state/capacity.ts';
 import type { StorageUsage } from '../../storage/space/managed-storage.ts';
 import {

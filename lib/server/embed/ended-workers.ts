@@ -1,4 +1,4 @@
-/** Expires the leases of the workers whose process has ended (docs/internals/embedding.md#ended-processes). */
+/** Expires the leases of the workers whose process has ended (docs/internals/design-decisions.md#ended-processes). */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -24,7 +24,7 @@ export type ReplicateOptions = {
   /**
    * Lets any number of processes on this host, or calls in one process, use the node. One of them runs
    * it, and another takes over when that one stops or dies. Only `startNode` has this option.
-   * A caller inherits the options that it omits, as docs/processes.md describes.
+   * A caller inherits the options that it omits, as docs/embedded-nodes.md#several-processes-on-one-host describes.
    * @default false
    */
   readonly shared?: boolean | undefined;

@@ -46,7 +46,7 @@ const STEP_EVENTS = 1024;
 type EntryChange = Change & { readonly entryEndRev: number };
 
 /**
- * Publishes this node's events to its subscribers (see docs/events.md). The leader's heartbeat is
+ * Publishes this node's events to its subscribers (see docs/protocol.md#events). The leader's heartbeat is
  * one of these events, and peers subscribe to it in the same way as clients.
  */
 export class EventPublisher {

@@ -1,4 +1,4 @@
-/** Decides when the leader logs the time before writes to queues (docs/internals/time.md). */
+/** Decides when the leader logs the time before writes to queues (docs/internals/design-decisions.md#time). */
 
 import { acknowledges } from '../../protocol/client/acknowledgements.ts';
 import { outlineSteps } from '../../protocol/client/command.ts';

@@ -82,7 +82,7 @@ const HANDLERS: {
   },
 };
 
-/** Builds the fields of the `status` reply (see docs/protocol.md), which HTTP also serves. */
+/** Builds the fields of the `status` reply (see docs/api/operations.md), which HTTP also serves. */
 export function buildStatusReply(context: RaftContext | ServiceContext, status: RaftStatus) {
   const { identity, stateMachine, clock, version, accessMetrics } = context;
   const { role, term, leader, commit, last, first, snapshot } = status;

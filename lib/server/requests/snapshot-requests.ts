@@ -8,7 +8,7 @@ import type { RequestContext } from './responder.ts';
 
 /**
  * Handles the `snapshot` operation, which always acts on the node that receives it. Its `backup`
- * argument selects a step of a download (docs/backup.md):
+ * argument selects a step of a download (docs/operating.md#backups):
  *
  * - `sync` replies once this node has applied every write that was acknowledged before the request.
  * - `open` takes a snapshot and pins it.

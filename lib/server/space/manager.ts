@@ -51,7 +51,7 @@ type Check = {
 };
 
 /**
- * Keeps a node from filling its disk (docs/disk-space.md). It computes the budget, exchanges reports
+ * Keeps a node from filling its disk (docs/operating.md#full-disks). It computes the budget, exchanges reports
  * with the other nodes, and passes the results to the guard, the reclaimer and the gauges. A leader
  * that is out of space transfers leadership if a quorum is not.
  *

@@ -35,6 +35,6 @@ function describeReplacement(root: string): string {
   return (
     `To replace the node, run raftmq remove ${basename(root)}, move ${root} aside, and start the node ` +
     'with --join (or autoJoin). With a state machine of your own, first correct its code and run raftmq ' +
-    'snapshot (docs/deploying-state-machines.md#states-that-differ)'
+    'snapshot (docs/state-machines.md#states-that-differ)'
   );
 }

@@ -85,8 +85,9 @@ async function checkExample(t: ExecutionContext, { page, line, code }: CodeBlock
 export function testExamples(page: string): void {
   test.serial(`the examples in ${page} print what their comments say, and exit`, async (t) => {
     // The options for production name other hosts, so code-blocks.slow.ts only compiles them.
+    // The recipes for process managers are the `js` blocks of their page, which the package check runs.
     const blocks = findCodeBlocks(page, readFileSync(page, 'utf8')).filter(
-      ({ code }) => !code.includes('members:'),
+      ({ code, language }) => !code.includes('members:') && !(page === 'docs/embedded-nodes.md' && language === 'js'),
     );
     const programs = build(t, blocks);
     for (const [i, block] of blocks.entries()) await checkExample(t, block, programs[i] as string);

@@ -1,4 +1,4 @@
-/** Backs up and restores the README's node without a configuration file, as docs/backup.md says. */
+/** Backs up and restores the README's node without a configuration file, as docs/operating.md#backups says. */
 import { deepEqual, rejects } from 'node:assert/strict';
 import { copyFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';

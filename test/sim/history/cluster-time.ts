@@ -1,4 +1,4 @@
-/** Cluster time in the reference model, after docs/internals/time.md. */
+/** Cluster time in the reference model, after docs/internals/design-decisions.md#time. */
 
 /** These repeat the figures of that page, so that a wrong constant in lib/kv is detected. */
 const TOLERANCE_MS = 1000;

@@ -1,5 +1,5 @@
 /**
- * Groups in the reference model (queue-model.ts), after the table in docs/internals/queue-design.md#groups.
+ * Groups in the reference model (queue-model.ts), after the table in docs/internals/design-decisions.md#groups.
  * A group has no state of its own here, so the model cannot leak a turn.
  */
 import type { JobState } from '../../../lib/protocol/client/queue-fields.ts';

@@ -1,4 +1,4 @@
-/** The notices of dead letters in the reference model (queue-model.ts), after docs/queue-failures.md#dead-letter-queues. */
+/** The notices of dead letters in the reference model (queue-model.ts), after docs/queues.md#dead-letter-queues. */
 import { packPortable } from '../../../lib/protocol/msgpack/encode.ts';
 import type { ReplyFields } from '../../../lib/sim/history/operation.ts';
 import { trimCompleted } from './queue-completed-retention.ts';

@@ -10,7 +10,7 @@ import type { FullSimulation } from '../simulation.ts';
 import { MIB } from './setup.ts';
 
 /**
- * A disk must do with this many times the data, and a fixed amount. docs/disk-space.md advises more,
+ * A disk must do with this many times the data, and a fixed amount. docs/deployment.md#disk-space advises more,
  * because the fixed amount does not cover the workers' tenth on a large disk.
  */
 const RULE = { factor: 5, fixedBytes: 12 * MIB };
@@ -25,7 +25,7 @@ const POLL_MS = 50;
 
 export type SpaceRequest = { readonly op: string; readonly [field: string]: unknown };
 
-/** A cluster whose disks have a size, and the properties that it must have (docs/disk-space.md). */
+/** A cluster whose disks have a size, and the properties that it must have (docs/deployment.md#disk-space). */
 export class SmallDiskCluster {
   readonly sim: FullSimulation;
   readonly prng: Prng;

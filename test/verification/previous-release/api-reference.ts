@@ -7,6 +7,8 @@ export type Reference = ReadonlyMap<string, string>;
 
 export const NOT_EXPORTED = /\s?\*This name is not exported\.\*/;
 
+/** These pages are not lists of names with types, and their wording may change. */
+const OTHER_PAGES = /^(?:bullmq|commands|errors|log-events|operations|routes)\.md$/;
 const EXAMPLE = /^\*\*Examples?\*\*\n\n```.*?^```$/gms;
 /** The signature already has the type of the result. */
 const RESULT_TYPE = /^\*\*Returns\*\*\n\n(?:.+\n)+/gm;
@@ -70,5 +72,6 @@ export function readReference(checkout: string): Reference {
   const folder = join(checkout, 'docs/api');
   const parseFile = (file: string): Reference =>
     parsePage(basename(file, '.md'), readFileSync(join(folder, file), 'utf8'));
-  return new Map(readdirSync(folder).flatMap((file) => [...parseFile(file)]));
+  const files = readdirSync(folder).filter((file) => !OTHER_PAGES.test(file));
+  return new Map(files.flatMap((file) => [...parseFile(file)]));
 }

@@ -13,7 +13,7 @@ export type UpkeepOptions = Pick<
   'timeoutMs' | 'signal' | 'resendUntil' | 'onOverdue'
 >;
 
-/** The result of `lock.join` (docs/protocol.md). */
+/** The result of `lock.join` (docs/api/operations.md). */
 export type JoinResult = Omit<LeaseResult, 'lease' | 'ttl'> & {
   readonly lease?: number;
   readonly ahead: readonly string[];

@@ -5,7 +5,7 @@ import type { ItemStream } from '../../common/item-stream.ts';
 import { type EventsOptions, resolveEventsOptions } from '../../common/options.ts';
 import { BufferedStream } from '../feeds/buffered-stream.ts';
 
-/** An event as docs/events.md describes it, with its topic. */
+/** An event as docs/protocol.md#events describes it, with its topic. */
 export type ClusterEvent = { readonly topic: string } & EventHeader & {
     readonly [field: string]: unknown;
   };

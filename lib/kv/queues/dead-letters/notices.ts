@@ -1,5 +1,5 @@
 /**
- * Publishes the notices of dead letters to the `deadLetterQueue` (docs/queue-failures.md#dead-letter-queues).
+ * Publishes the notices of dead letters to the `deadLetterQueue` (docs/queues.md#dead-letter-queues).
  *
  * A death cannot be rejected, so a notice is published with it only if there is room: in the other queue,
  * and in the space that the leader has allowed. Otherwise the letter is unforwarded. `keepDead` then

@@ -6,7 +6,7 @@
  *                       └─ otherwise ─► held ─► a turn ends ─┘
  *
  * A group with a held job has at least one turn taken, and the end of that turn moves the group on.
- * docs/internals/queue-design.md lists every way in which a job enters, moves or leaves.
+ * docs/internals/design-decisions.md#groups shows how a job enters, moves and leaves.
  */
 
 import type { ParsedOperation } from '../../../protocol/client/operations.ts';

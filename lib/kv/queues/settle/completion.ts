@@ -1,6 +1,6 @@
 /**
- * Completed jobs and their results (docs/queue-results.md). This file ends the runs of acknowledged jobs in
- * a queue that keeps them, and completed-jobs.ts stores them. Nothing here can fail an acknowledgement: a
+ * Completed jobs and their results (docs/queues.md#results-and-progress). This file ends the runs of
+ * acknowledged jobs in a queue that keeps them, and completed-jobs.ts stores them. Nothing here can fail an acknowledgement: a
  * result that does not fit is dropped, and then a record that does not fit.
  */
 

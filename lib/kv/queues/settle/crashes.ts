@@ -1,5 +1,5 @@
 /**
- * Finds the job that kills its workers (docs/queue-failures.md#crashes).
+ * Finds the job that kills its workers (docs/queues.md#crashes).
  *
  * An expired lease does not say which job killed the process, if any did. The jobs of one crash
  * therefore all return, and those that share a second one become suspects. Before a crash can end a

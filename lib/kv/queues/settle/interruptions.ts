@@ -1,4 +1,4 @@
-/** Decides what becomes of a running job whose lease ends (docs/queue-failures.md#interruptions). */
+/** Decides what becomes of a running job whose lease ends (docs/queues.md#interruptions). */
 
 import { mayRunAgain } from '../../../protocol/client/queue-operations.ts';
 import { SUSPECT_CRASHES } from '../../../protocol/suspects.ts';

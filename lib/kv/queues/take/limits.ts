@@ -1,5 +1,5 @@
 /**
- * The limits on the deliveries of a queue (docs/queue-limits.md).
+ * The limits on the deliveries of a queue (docs/queues.md#rate-and-concurrency-limits).
  *
  * A period of the rate limit begins with a delivery and is measured in log time, which never runs fast.
  * Nothing is written when it ends: the next take finds that it has.

@@ -1,4 +1,4 @@
-/** Backlogs whose data is beyond a limit (docs/queue-failures.md#when-space-runs-out). */
+/** Backlogs whose data is beyond a limit (docs/queues.md#when-space-runs-out). */
 
 import type { Client, Job, Worker } from '../../../../lib/client/client.ts';
 import type { Millis } from '../../../../lib/raft/types.ts';

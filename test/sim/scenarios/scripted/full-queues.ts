@@ -1,4 +1,4 @@
-/** Workers whose jobs publish to a queue that is full (docs/queue-failures.md#when-space-runs-out). */
+/** Workers whose jobs publish to a queue that is full (docs/queues.md#when-space-runs-out). */
 
 import type { Client, Job } from '../../../../lib/client/client.ts';
 import { ScriptedCluster } from '../cluster.ts';

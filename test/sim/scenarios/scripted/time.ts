@@ -1,5 +1,5 @@
 /**
- * The invariants of docs/internals/time.md, with wrong clocks, steps and outages. They are judged by
+ * The invariants of docs/internals/design-decisions.md#time, with wrong clocks, steps and outages. They are judged by
  * simulated time, which no node knows.
  */
 import type { KvStateMachine } from '../../../../lib/kv/state-machine.ts';

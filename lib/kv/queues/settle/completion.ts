@@ -1,7 +1,7 @@
 /**
  * Completed jobs and their results (docs/queues.md#results-and-progress). This file ends the runs of
- * acknowledged jobs in a queue that keeps them, and completed-jobs.ts stores them. Nothing here can fail an acknowledgement: a
- * result that does not fit is dropped, and then a record that does not fit.
+ * acknowledged jobs in a queue that keeps them, and completed-jobs.ts stores them. Nothing here can fail
+ * an acknowledgement: a result that does not fit is dropped, and then a record that does not fit.
  */
 
 import type { Step } from '../../../protocol/client/operations.ts';

@@ -87,7 +87,8 @@ export function testExamples(page: string): void {
     // The options for production name other hosts, so code-blocks.slow.ts only compiles them.
     // The recipes for process managers are the `js` blocks of their page, which the package check runs.
     const blocks = findCodeBlocks(page, readFileSync(page, 'utf8')).filter(
-      ({ code, language }) => !code.includes('members:') && !(page === 'docs/embedded-nodes.md' && language === 'js'),
+      ({ code, language }) =>
+        !code.includes('members:') && !(page === 'docs/embedded-nodes.md' && language === 'js'),
     );
     const programs = build(t, blocks);
     for (const [i, block] of blocks.entries()) await checkExample(t, block, programs[i] as string);

@@ -71,7 +71,8 @@ function findTarget(args: ConnectionArgs, port: 'client' | 'events'): Target {
   const connection = resolveCredentials(args);
   const advice =
     listed === null
-      ? '. To reach the node of an application, pass its data directory with --data DIR. ' +
+      ? '. For another cluster, pass --endpoints or --config. ' +
+        'To reach the node of an application, pass its data directory with --data DIR. ' +
         `To start a cluster, run: ${formatInvocation('start')}`
       : '';
   return { options: { endpoints, ...connection }, data: null, endpoints, connection, advice };

@@ -138,7 +138,7 @@ function formatMembership(reply: Reply, paint: Paint): FormattedReply {
   const items = asArray(members).map((member) => {
     const { id, role, client, version = OLDEST_VERSION } = member;
     const catchUpProgress = asArray(catchingUp).find((entry) => entry.id === id);
-    const details = printable(`${client}, speaks version ${version}`);
+    const details = printable(`${client}, supports cluster version ${version}`);
     return `${id} ${role}${catchUpProgress ? ', catches up' : ''}  ${paint('dim', details)}`;
   });
   const { head } = listReply(items, 'member', false);

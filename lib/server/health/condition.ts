@@ -111,7 +111,8 @@ export function impactOf(check: string): Impact {
 }
 
 export function describeLimit(limit: 'disk' | 'quota', node: NodeId | null): string {
-  if (limit === 'quota') return 'no space: the data has reached db.quotaBytes';
+  if (limit === 'quota')
+    return 'no space: the data has reached db.quotaBytes, or the 90% that publishes may use';
   return `no space: the disk of node ${node} is full`;
 }
 

@@ -115,7 +115,7 @@ test(
   formatsReply,
   'members',
   { members: [{ id: 1, role: 'voter', client: 'tcp://h:1' }], joint: true },
-  '1 member (changing): 1 voter  tcp://h:1, speaks version 1',
+  '1 member (changing): 1 voter  tcp://h:1, supports cluster version 1',
 );
 test(
   formatsReply,

@@ -128,8 +128,9 @@ export class DashboardModel {
 
   isReachable(node: NodeModel): boolean {
     if (this.isOverdue(node.lastReportAt)) {
-      // Until its first report arrives, the state of the peer connection decides.
-      return node.report === null && this.localNode?.report?.links.includes(node.id) === true;
+      // The peer connection decides only until a first report is due, because a frozen node keeps it.
+      const isNew = node.report === null && !this.isOverdue(this.#openedAt);
+      return isNew && this.localNode?.report?.links.includes(node.id) === true;
     }
     const lostAt = this.#disconnectedAt.get(node.id);
     if (lostAt === undefined || node === this.localNode) return true;

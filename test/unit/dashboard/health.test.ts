@@ -60,3 +60,17 @@ test('the dashboard waits for the peers of the leader, but not forever, before i
   t.false(isCompleteAfter([], [2, 0]));
   t.true(isCompleteAfter([], [2, 0], [2, 4000]));
 });
+
+test('a node that is connected but never reports is down once its first report is due', (t) => {
+  const model = new DashboardModel();
+  const members = { index: 1, voters: [1, 2, 3], outgoing: [], learners: [] };
+  const report = { members, term: 1, role: 'follower', links: [1, 2] } as unknown as NodeReport;
+  model.handleMessage({ hello: { node: 3 } as never }, 10_000);
+  const rolesAt = (now: number) => {
+    model.now = now;
+    model.handleMessage({ node: 3, report }, now);
+    return model.memberNodes.map((node) => model.role(node));
+  };
+  t.deepEqual(rolesAt(11_000), ['follower', 'follower', 'follower']);
+  t.deepEqual(rolesAt(14_000), ['down', 'down', 'follower']);
+});

@@ -12,8 +12,10 @@ import { STATUSES } from './statuses.ts';
 export type JobOptions = {
   readonly attempts?: number | undefined;
   readonly delay?: number | undefined;
-  /** Bull Board shows the `id`, as it does for BullMQ Pro. `held` is only for display. */
-  readonly group?: { readonly id: string; readonly held?: boolean } | undefined;
+  /** Bull Board shows the `id`, as it does for BullMQ Pro, but its forms reject this option. */
+  readonly group?: { readonly id: string } | undefined;
+  /** Carries the group through a form, as `group:NAME`. */
+  readonly telemetry?: { readonly metadata: string } | undefined;
   readonly jobId?: string | undefined;
   readonly priority?: number | undefined;
 };
@@ -51,13 +53,10 @@ export class BoardJob implements QueueJob {
     this.queueName = queue.name;
     // Bull Board adds the delay to the time of the publish.
     const delay = readyAt === undefined ? undefined : Math.max(0, readyAt - publishedAt);
-    this.opts = {
-      attempts: maxAttempts,
-      delay,
-      group: toGroupOption(record),
-      jobId: key,
-      priority,
-    };
+    const options = { attempts: maxAttempts, delay, jobId: key, priority };
+    this.opts = { ...options, telemetry: toTelemetry(record) };
+    // The board reads this property, but does not copy it into a form, because it is not enumerable.
+    Object.defineProperty(this.opts, 'group', { value: record.group && { id: record.group } });
     if (repeat && key !== undefined) this.repeatJobKey = key;
   }
 
@@ -134,24 +133,31 @@ export function findReadyTime({ readyAt }: JobRecord): number | undefined {
   return readyAt !== undefined && new Date(readyAt).toJSON() ? readyAt : undefined;
 }
 
-export function toGroupOption({ group, held }: JobRecord): JobOptions['group'] {
-  return group === undefined ? undefined : { id: group, ...(held && { held }) };
+export function toTelemetry({ group }: JobRecord): JobOptions['telemetry'] {
+  return group === undefined ? undefined : { metadata: `group:${group}` };
 }
 
 export function toPublishOptions(options: JobOptions): PublishOptions {
-  const { attempts, delay, group, jobId, priority, ...others } = options;
+  const { attempts, delay, group, jobId, priority, telemetry, ...others } = options;
   const [other] = Object.keys(others);
   if (other !== undefined)
     throwUnsupported(
       `the job option ${other}`,
-      'use only attempts, delay, group, jobId and priority',
+      'use only attempts, delay, jobId, priority and telemetry',
     );
-  return { maxAttempts: attempts, delayMs: delay, group: readGroupId(group), key: jobId, priority };
+  const name = readGroupId(group) ?? readTelemetry(telemetry);
+  return { maxAttempts: attempts, delayMs: delay, group: name, key: jobId, priority };
+}
+
+function readTelemetry(telemetry: JobOptions['telemetry']): string | undefined {
+  if (telemetry == null) return undefined;
+  const [, group] = /^group:(.+)/s.exec(telemetry.metadata) ?? [];
+  return group ?? throwUnsupported('telemetry', 'use it only as in {"metadata": "group:tenant-7"}');
 }
 
 function readGroupId(group: JobOptions['group']): string | undefined {
   if (group == null) return undefined;
-  const { id, held: _, ...others } = group;
+  const { id, ...others } = group;
   if (typeof id === 'string' && Object.keys(others).length === 0) return id;
   return throwUnsupported(
     `the group ${toJson(group)}`,

@@ -7,7 +7,7 @@ import type {
 import type { JobRecord, Queue, RepeatOptions } from '../client/client.ts';
 import { toJson } from '../protocol/msgpack/to-text.ts';
 import { rethrow, throwConflict, throwUnsupported } from './errors.ts';
-import { addJob, type BoardJob, findReadyTime, toBoardJson, toGroupOption } from './job.ts';
+import { addJob, type BoardJob, findReadyTime, toBoardJson, toTelemetry } from './job.ts';
 
 export type Scheduler = Omit<AppJobScheduler, 'queueName'>;
 
@@ -25,7 +25,7 @@ export async function listSchedulers(queue: Queue): Promise<Scheduler[]> {
       nextRunJobId: `${job.id}`,
       template: {
         data: toBoardJson(value),
-        opts: { attempts: maxAttempts, group: toGroupOption(job), priority },
+        opts: { attempts: maxAttempts, priority, telemetry: toTelemetry(job) },
       },
     });
   }

@@ -371,6 +371,8 @@ test.serial('the board shows a group and a held job, and a copy stays in the gro
   ]);
   const options = { ...jobs[1].opts, jobId: 'copy' };
   t.like(await change('POST', 'add', { data: 'copy', options }), { job: { groupId: 'g' } });
+  const foreign = { data: 1, options: { telemetry: { metadata: 'trace-7' } } };
+  t.regex((await change('POST', 'add', foreign)).message, /group:tenant-7/);
   await queue.publish('tick', { key: 'hourly', group: 'g', repeat: { everyMs: HOUR_MS } });
   await change('PUT', 'job-schedulers/hourly/run');
   await change('PATCH', 'job-schedulers/hourly', { every: 2 * HOUR_MS });
@@ -430,7 +432,7 @@ browserTest(
     await (await take()).ack({ result: `sent ${MARKUP}` });
     await (await take()).fail(new Error(`bounced ${MARKUP}`));
     await (await take()).progress(42);
-    const { id } = await queue.publish({ to: 'barbara' }, { delayMs: HOUR_MS });
+    const { id } = await queue.publish({ to: 'barbara' }, { delayMs: HOUR_MS, group: 'b' });
     const { page, errors, click, submit, act, see, openTab, choose } = await openBoard(t, origin);
     await see('42%');
     await openTab('completed');
@@ -459,6 +461,7 @@ browserTest(
     await see('Will run at');
     await act('Duplicate', 'Duplicate');
     await untilCounts(queue, { delayed: 2 });
+    t.like(await queue.info({ group: 'b' }), { delayed: 2 });
     await page.reload();
     await act('Update Data', 'Update');
     await see('raftmq does not support editing the data of a job');

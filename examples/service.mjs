@@ -23,9 +23,10 @@ const emails = node.client.queue('emails');
 
 // Returning acknowledges a job. Throwing retries it after a delay, on any replica.
 async function send({ value: { to, subject }, attempt, signal }) {
+  console.log(`sending to ${to}`);
   await sleep(500, undefined, { signal }); // This stands for the mail server.
   if (subject === 'invoice' && attempt === 1) throw new Error('the mail server is busy');
-  console.log(`sent ${subject} to ${to} on attempt ${attempt}`);
+  console.log(`sent to ${to}: ${subject} on attempt ${attempt}`);
 }
 emails.work(send, { concurrency: 8 });
 
@@ -43,8 +44,8 @@ async function writeReport() {
 
 async function handle({ method, url }) {
   const [path, query] = url.split('?');
-  const { to, subject } = Object.fromEntries(new URLSearchParams(query));
-  if (method === 'POST' && path === '/emails' && to && subject) {
+  const { to, subject = 'hello' } = Object.fromEntries(new URLSearchParams(query));
+  if (method === 'POST' && path === '/emails' && to) {
     // The group keeps the emails to one address in order.
     return [202, await emails.publish({ to, subject }, { group: to })];
   }

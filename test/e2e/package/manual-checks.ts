@@ -34,8 +34,8 @@ function prepare(root: string, tarball: string): void {
 
 /** Returns the emails that the tutorial's service reports for each address, which is a group. */
 function findEmails(lines: readonly string[]): Map<string | undefined, string[]> {
-  const emails = lines.flatMap((line) => line.match(/sent \w+ to \S+ on attempt \d+/) ?? []);
-  return Map.groupBy(emails, (email) => email.split(' ')[3]);
+  const emails = lines.flatMap((line) => line.match(/sent to \S+ \w+ on attempt \d+/) ?? []);
+  return Map.groupBy(emails, (email) => email.split(' ')[2]);
 }
 
 /**

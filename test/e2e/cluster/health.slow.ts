@@ -114,7 +114,10 @@ test.serial('a reached quota fails health, but allows the restart that raises it
   await eventually(isRejected);
   const writer = setInterval(isRejected, 500);
   t.teardown(() => clearInterval(writer));
-  t.regex((await health(endpoint(1), '--timeout', '3000')).reason, /db\.quotaBytes$/);
+  t.regex(
+    (await health(endpoint(1), '--timeout', '3000')).reason,
+    /db\.quotaBytes, or the 90% that publishes may use$/,
+  );
   for (const id of [1, 2, 3]) {
     t.is((await health(endpoint(1), '--without', `${id}`, ...PATIENT)).code, 0);
     t.is((await http(id, '/readyz')).status, 200);

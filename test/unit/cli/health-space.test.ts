@@ -53,7 +53,10 @@ test("only the leader's quota fails health, and a different one is reported", (t
   t.like(members, [{ warnings: { length: 0 } }, { state: 'healthy' }]);
   t.regex(`${members[1]?.warnings}`, /^db\.quotaBytes is 1\.0 MiB on this node but 10\.0 MiB on/);
   t.regex(`${members[2]?.warnings}`, /^db\.quotaBytes is not set on this node/);
-  t.regex(`${check({ 1: reached(1), 2: higher }).reason}`, /db\.quotaBytes$/);
+  t.regex(
+    `${check({ 1: reached(1), 2: higher }).reason}`,
+    /db\.quotaBytes, or the 90% that publishes may use$/,
+  );
 });
 
 test('health fails if the disks of both followers have made the leader reject a publish', (t) => {

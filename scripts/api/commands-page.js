@@ -53,9 +53,9 @@ function formatCommand(syntax, _, commands) {
   ].filter(Boolean);
 }
 
-function formatSection(title, introduction, commands) {
+function formatSection(title, description, commands) {
   const links = commands.map(({ name }) => `[\`${name}\`](#raftmq-${name.replace(/[^\w-]/g, '')})`);
-  return [`## ${title}`, introduction, links.join(', '), ...commands.flatMap(formatCommand)];
+  return [`## ${title}`, description, links.join(', '), ...commands.flatMap(formatCommand)];
 }
 
 export function formatCommands() {

@@ -107,7 +107,7 @@ function formatParameter({ name, in: place, required, schema }) {
   ];
 }
 
-/** The introduction describes `typed` and `timeout`, which would otherwise be in every table. */
+/** Omits `typed` and `timeout`, which the page describes once, at its top. */
 function listParameters({ parameters, requestBody }) {
   const { properties = {}, required } = requestBody?.content['application/json'].schema ?? {};
   const fields = Object.entries(properties).map(([name, schema]) => ({

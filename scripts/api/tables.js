@@ -1,9 +1,12 @@
 /** Renders the pages of the reference that come from tables in the source, not from doc comments. */
 import { describeSettings } from '../../dist/config/descriptions.js';
 import { METRICS } from '../../dist/lib/util/metrics.js';
-import { renderCommandPages } from './command-pages.js';
+import { formatCommands } from './commands-page.js';
+import { formatErrors } from './errors-page.js';
+import { formatLogEvents } from './log-events-page.js';
 import { formatPage, formatTable } from './markdown.js';
-import { renderProtocolPages } from './protocol-pages.js';
+import { formatOperations } from './operations-page.js';
+import { formatRoutes } from './routes-page.js';
 
 function formatSettings() {
   return formatPage(
@@ -39,7 +42,10 @@ export function renderTables() {
   return new Map([
     ['settings.md', formatSettings()],
     ['metrics.md', formatMetrics()],
-    ...renderCommandPages(),
-    ...renderProtocolPages(),
+    ['commands.md', formatCommands()],
+    ['routes.md', formatRoutes()],
+    ['log-events.md', formatLogEvents()],
+    ['operations.md', formatOperations()],
+    ['errors.md', formatErrors()],
   ]);
 }

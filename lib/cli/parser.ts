@@ -17,6 +17,8 @@ export class CommandLine extends Command {
 
   constructor(name: string) {
     super(name);
+    // commander would append the preset, which the description already explains.
+    this.configureHelp({ optionDescription: ({ description }) => description });
     this.exitOverride().configureOutput({
       getOutHelpWidth: () => process.stdout.columns ?? 120,
       getErrHelpWidth: () => process.stderr.columns ?? 120,

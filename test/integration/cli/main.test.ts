@@ -30,6 +30,7 @@ test('help lists the commands, and help COMMAND lists its options', async (t) =>
     const result = await command(...argv).finish();
     t.is(result.code, 0);
     t.regex(result.stdout, /^ {2}--id <N> +the ID of this node/m);
+    t.regex(result.stdout, /\(default size: 64 MiB\)$/m);
   }
 });
 

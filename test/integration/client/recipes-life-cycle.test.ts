@@ -219,6 +219,17 @@ test('closing a client releases its holders and waiters, and is bounded in an ou
   }
 });
 
+test('the error of a closed client names the call that was waiting', async (t) => {
+  const cluster = new MemoryCluster();
+  await cluster.connect().election().campaign(1);
+  const client = cluster.connect();
+  const campaign = track(client.election().campaign(2));
+  await cluster.run();
+  await client.close();
+  await cluster.run();
+  t.regex(`${campaign.error?.message}`, /^elections: the client is closed/);
+});
+
 test('only the leader can proclaim, and observers see only leaders', async (t) => {
   const cluster = new MemoryCluster();
   const [first, second] = [cluster.connect().election(), cluster.connect().election()];

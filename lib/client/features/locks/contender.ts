@@ -85,6 +85,10 @@ export class Contender {
     this.acquired = this.#report(waiting);
   }
 
+  get op(): string {
+    return this.#spec.op;
+  }
+
   get state(): ContenderState {
     // Reading the signal checks the clock, which ends a hold that expired during a pause.
     void this.#entry?.lease.signal;

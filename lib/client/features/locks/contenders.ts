@@ -90,11 +90,12 @@ export class Contenders {
   /** Releases all contenders, and waits a bounded time for their keys to be deleted. */
   async close(isJoining: () => boolean = () => false): Promise<void> {
     this.#isClosed = true;
-    const reason = clientClosed('lock', this.context.closure);
+    const stop = (contender: Contender): void =>
+      contender.stop(clientClosed(contender.op, this.context.closure));
     // Waiters leave first, newest first, so that none of them moves to the head of its queue.
     const contenders = [...this.#unfinished].reverse();
-    for (const contender of contenders) if (contender.state === 'waiting') contender.stop(reason);
-    for (const contender of contenders) contender.stop(reason);
+    for (const contender of contenders) if (contender.state === 'waiting') stop(contender);
+    for (const contender of contenders) stop(contender);
     const { clock, stalls } = this.context;
     const ends = contenders.map(({ finished }) => finished);
     await waitForCleanup(clock, ends);

@@ -1,51 +1,16 @@
-/** Closes an open cluster and rotates its secret as docs/security.md says, under load. */
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+/** Rotates the secret of a cluster as docs/security.md says, under load. */
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
-import { encodeZ85 } from '../../../lib/auth/curve.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
-import type { ProcessCluster } from '../support/cluster.ts';
 import { raftmq } from './command.ts';
+import { findLeaks, KEY_DIGITS, RECORDING } from './leaks.ts';
 import { LoadedCluster } from './loaded-cluster.ts';
-
-const KEY_DIGITS = 64;
-/** The flight recorder adds the traffic of a node to the files that must not contain a secret. */
-const RECORDING = { record: { bytes: 1 << 20 } };
 
 /** Returns the value of a client that keeps its own key, and knows the cluster key of `current`. */
 function withClusterKeyOf(current: string, own: string): string {
   return own.slice(0, KEY_DIGITS) + current.slice(KEY_DIGITS);
 }
-
-/** Stops the nodes, and returns the secret keys that their logs or files contain in any encoding. */
-async function findLeaks(nodes: ProcessCluster, values: readonly string[]): Promise<string[]> {
-  for (const id of nodes.ids) await nodes.signal(id, 'SIGTERM');
-  const texts = readdirSync(nodes.data, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
-    .map(({ parentPath, name }) => readFileSync(join(parentPath, name), 'latin1'))
-    .concat(nodes.ids.map((id) => nodes.log(id)));
-  return values
-    .map((value) => Buffer.from(value.slice(0, KEY_DIGITS), 'hex'))
-    .flatMap((key) => [key.toString('hex'), key.toString('latin1'), encodeZ85(key)])
-    .filter((key) => texts.some((text) => text.includes(key)));
-}
-
-test.serial('an open cluster under load is closed by three rolling restarts', async (t) => {
-  const secret = await raftmq('secret');
-  const cluster = await LoadedCluster.start(t, undefined, { settings: RECORDING });
-  await cluster.startApplication('open', {});
-  await cluster.restartAll(`none,${secret}`);
-  await cluster.startApplication('both', { secret: `${secret},none` });
-  await cluster.stopApplication('open');
-  await cluster.restartAll(`${secret},none`);
-  await cluster.startApplication('closed', { secret });
-  await cluster.restartAll(secret);
-  await cluster.finish();
-
-  t.deepEqual(await cluster.tryEachNode({ secret }), ['accepted']);
-  t.deepEqual(await cluster.tryEachNode({}), ['UNAUTHORIZED']);
-  t.deepEqual(await findLeaks(cluster.nodes, [secret]), []);
-});
 
 test.serial('a secret and its role values are rotated under load', async (t) => {
   const [old, next] = [await raftmq('secret'), await raftmq('secret')];

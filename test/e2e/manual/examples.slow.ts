@@ -1,13 +1,14 @@
 /** Runs each example of the pages for applications as a program, with a cluster of its own. */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { Client } from '../../../lib/client/client.ts';
 import { testCluster } from '../../../lib/testing/index.ts';
 import { startProcess } from '../../integration/cli/process.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { type CodeBlock, findCodeBlocks } from './code-blocks.ts';
+import { createProject } from './project.ts';
 
 // The example of a readiness check listens on this port.
 process.env['PORT'] = '0';
@@ -46,11 +47,9 @@ function complete(code: string): string {
   ].join('\n');
 }
 
-/** Returns the path of each block's program, in a project in which `raftmq` is this checkout. */
+/** Returns the path of each block's program. */
 function build(t: ExecutionContext, blocks: readonly CodeBlock[]): readonly string[] {
-  const project = temporaryDirectory(t);
-  mkdirSync(join(project, 'node_modules'));
-  symlinkSync(resolve('.'), join(project, 'node_modules/raftmq'), 'junction');
+  const project = createProject(t);
   writeFileSync(join(project, 'context.mjs'), CONTEXT);
   const sources = blocks.map(({ line, code }) => {
     const source = join(project, `line-${line}.mts`);

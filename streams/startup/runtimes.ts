@@ -17,6 +17,7 @@ import {
 import type { RecoverableStateMachine } from '../../lib/storage/state-machine.ts';
 import type { KeyringTarget, RaftNetwork } from '../../lib/transport/network.ts';
 import { openNetwork, openRaftNetwork } from '../../lib/transport/open-network.ts';
+import { isFull, Volume } from '../../lib/storage/space/volume.ts';
 import { assert } from '../../lib/util/assert.ts';
 import type { CleanupStack } from '../../lib/util/cleanup-stack.ts';
 import { raftLoop, raftNode } from '../node.ts';
@@ -50,19 +51,21 @@ type PreparedNode = {
   run(initialState: RaftState): Observable<Output>;
 };
 
+/** Must be called before recovery, which may free space. */
 export function createRuntime(setup: NodeSetup): Runtime {
+  const wasFull = isFull(new Volume(setup.directory.path));
   return setup.config.runtime === 'threaded'
-    ? createThreadedRuntime(setup)
-    : createAsyncRuntime(setup);
+    ? createThreadedRuntime(setup, wasFull)
+    : createAsyncRuntime(setup, wasFull);
 }
 
-function createAsyncRuntime(setup: NodeSetup): Runtime {
+function createAsyncRuntime(setup: NodeSetup, wasFull: boolean): Runtime {
   const { config, logger, directory, customStateMachine: custom } = setup;
   let stateMachine: GuardedStateMachine;
   return {
     openStateMachine: async (logLast, logBase) => {
       const imported = custom instanceof URL ? await importStateMachine(custom.href) : custom;
-      const open = imported ?? createDatabaseOpener(config, logBase);
+      const open = imported ?? createDatabaseOpener(config, logBase, wasFull);
       const opened = await open(directory.dbPath, logLast, logger);
       if (imported) await checkOperationNames(opened, logLast, logger);
       stateMachine = guardInstalls(opened);
@@ -94,7 +97,7 @@ function createAsyncRuntime(setup: NodeSetup): Runtime {
   };
 }
 
-function createThreadedRuntime(setup: NodeSetup): Runtime {
+function createThreadedRuntime(setup: NodeSetup, wasFull: boolean): Runtime {
   const { config, identity, logger, directory, customStateMachine: custom } = setup;
   assert(typeof custom !== 'function', 'a function cannot be passed to a worker thread');
   let proxy: ServiceProxy;
@@ -102,7 +105,7 @@ function createThreadedRuntime(setup: NodeSetup): Runtime {
     openStateMachine: async (logLast, logBase) => {
       const stateMachineUrl = custom?.href ?? null;
       const { dbPath } = directory;
-      const options = { config, identity, dbPath, logLast, logBase, stateMachineUrl };
+      const options = { config, identity, dbPath, logLast, logBase, wasFull, stateMachineUrl };
       proxy = await openServiceThread(options, logger);
       return proxy;
     },

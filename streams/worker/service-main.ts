@@ -37,10 +37,10 @@ let isClosing = false;
 
 const service = new ServiceHost(port, realClock, () => void close(), {
   open: async () => {
-    const { config, dbPath, logLast, logBase, stateMachineUrl } = workerOptions;
+    const { config, dbPath, logLast, logBase, wasFull, stateMachineUrl } = workerOptions;
     const openStateMachine = stateMachineUrl
       ? await importStateMachine(stateMachineUrl)
-      : createDatabaseOpener(config, logBase);
+      : createDatabaseOpener(config, logBase, wasFull);
     const stateMachine = await openStateMachine(dbPath, logLast, service.logger);
     if (stateMachineUrl) await checkOperationNames(stateMachine, logLast, service.logger);
     return service.attach(cleanup.add(guardInstalls(stateMachine)));

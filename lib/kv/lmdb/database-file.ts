@@ -25,6 +25,11 @@ export const FILE_NAME = 'data.mdb';
 export type SpaceOptions = {
   /** The disk of the directory. If omitted, the database writes without checking for space. */
   readonly volume?: FreeSpace;
+  /**
+   * Whether that disk was full when the node started. A rebuild then keeps the blocks of the file, because
+   * the program that filled the disk may be about to take those that recovery has freed since.
+   */
+  readonly wasFull?: boolean;
   /** Whether to keep the total size of the keys and values, which a quota needs. */
   readonly countsStoredBytes?: boolean;
   /** The memory for recent writes, which is also the size limit of their journal. */
@@ -49,6 +54,8 @@ export class LmdbDatabaseFile implements DatabaseFile {
   readonly #space: SpaceOptions;
   readonly storage: LmdbMaintenance;
   #openFile: OpenFile<CrashDetectingStore> | null = null;
+  /** Whether the file was discarded in place, and keeps its blocks for a snapshot. */
+  #isCleared = false;
 
   constructor(directory: string, cache: PageCacheId, limits: KvLimits, space: SpaceOptions = {}) {
     this.#directory = directory;
@@ -70,7 +77,8 @@ export class LmdbDatabaseFile implements DatabaseFile {
     const marker = await this.#markOpening();
     const path = join(this.#directory, FILE_NAME);
     const canRebuild = async (): Promise<boolean> => !(await this.#space.findSnapshotError?.());
-    if (this.#space.volume) await shrinkInPlace(path, this.#space.volume, canRebuild);
+    if (this.#space.volume && !this.#isCleared)
+      await shrinkInPlace(path, this.#space.volume, canRebuild);
     const rowBytes = await verifyAndMeasure({ path });
     prepareLockFile(path);
     const file = new CrashDetectingStore(this.#disk, FILE_NAME, marker, {
@@ -102,9 +110,10 @@ export class LmdbDatabaseFile implements DatabaseFile {
   /** Discards the contents of a file that is not open. On a full disk, the files keep their blocks. */
   async discard(): Promise<void> {
     const path = join(this.#directory, FILE_NAME);
-    if (isFull(this.#space.volume)) {
+    if (this.#space.wasFull || isFull(this.#space.volume)) {
       await this.#markOpening();
-      if (clearInPlace(path)) return;
+      this.#isCleared = clearInPlace(path);
+      if (this.#isCleared) return;
     }
     await removeFile(path);
     await discardMarker(this.#directory);
@@ -139,7 +148,7 @@ export class LmdbDatabaseFile implements DatabaseFile {
     previous.tables.abandon();
     await previous.file.abandon();
     // LMDB ignores the rest of a longer file, and overwrites it as the database grows.
-    const isInPlace = isFull(this.#space.volume);
+    const isInPlace = this.#isCleared || isFull(this.#space.volume);
     if (!isInPlace) await removeFile(join(this.#directory, FILE_NAME));
     const file = await (isInPlace ? this.#disk.open(FILE_NAME) : this.#disk.create(FILE_NAME));
     try {
@@ -151,7 +160,9 @@ export class LmdbDatabaseFile implements DatabaseFile {
     } finally {
       await file.close();
     }
-    return this.open();
+    const stateMachine = await this.open();
+    this.#isCleared = false;
+    return stateMachine;
   }
 
   /**

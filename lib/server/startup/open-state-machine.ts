@@ -28,8 +28,13 @@ export type OpenStateMachine = (
  * Returns a function that opens the built-in key-value database with the configured limits.
  *
  * @param logBase the index after which the log starts.
+ * @param wasFull whether the disk was full when the node started.
  */
-export function createDatabaseOpener(config: Config, logBase: number): OpenStateMachine {
+export function createDatabaseOpener(
+  config: Config,
+  logBase: number,
+  wasFull: boolean,
+): OpenStateMachine {
   const limits = computeDatabaseLimits(config);
   return async (directory, lastLogIndex, logger) => {
     const snapshots = readOnlyDisk(nodePaths(dirname(directory)).snapshotsPath);
@@ -38,6 +43,7 @@ export function createDatabaseOpener(config: Config, logBase: number): OpenState
       lastLogIndex,
       limits,
       volume: new Volume(dirname(directory)),
+      wasFull,
       countsStoredBytes: config.db.quotaBytes > 0,
       memtableBytes: config.db.memtableBytes || memorySettings()['db.memtableBytes'],
       findSnapshotError: () => findSnapshotError(snapshots, config.cluster, logBase),

@@ -89,6 +89,8 @@ export type WorkerOptions = {
   readonly dbPath: string;
   readonly logLast: Index;
   readonly logBase: Index;
+  /** Whether the disk was full when the node started. */
+  readonly wasFull: boolean;
   /** The module of a custom state machine, or null for the built-in database. */
   readonly stateMachineUrl: string | null;
   /** Two 32-bit flags, at the indexes in `EXIT_FLAG`. */

@@ -1,7 +1,9 @@
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { findRunningNodes } from '../../../lib/storage/data-dir/nodes.ts';
+import { TEMP_SNAPSHOT_FILE } from '../../../lib/storage/snapshot/format.ts';
 import { testIf } from '../../support/prerequisite.ts';
 import { runLength } from '../../support/run-length.ts';
 import { eventually } from '../../support/wait.ts';
@@ -94,6 +96,24 @@ for (const fileSystem of FILE_SYSTEMS.slice(0, runLength(1, 2))) {
     await readAndDelete(50);
     t.regex(cluster.log(1), /discarded the database/);
   });
+
+  diskTest(
+    `a rebuild keeps its file although the start frees space on ${fileSystem}`,
+    async (t) => {
+      const { cluster, fill, readAndDelete } = await start(t, fileSystem, 1);
+      const unfinishedSnapshot = join(cluster.dataOf(1), 'snapshots', TEMP_SNAPSHOT_FILE);
+      writeFileSync(unfinishedSnapshot, Buffer.alloc(32 << 20));
+      // The logger is too slow to take the freed space before the node measures it.
+      const stopLogger = await fill();
+      await stopLogger();
+      await using file = await open(join(cluster.dataOf(1), 'db', 'data.mdb'));
+      await reboot(cluster);
+      await readAndDelete(1);
+      t.false(existsSync(unfinishedSnapshot));
+      t.regex(cluster.log(1), /discarded the database/);
+      t.is((await file.stat()).nlink, 1, 'the file was not removed');
+    },
+  );
 
   diskTest(`a node rebuilds a database that has shrunk while ${fileSystem} is full`, async (t) => {
     const { cluster, client, fill, readAndDelete } = await start(t, fileSystem, 1, 512);

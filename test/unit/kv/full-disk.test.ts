@@ -122,25 +122,34 @@ test('a store reports the error that holds up its writes, until a retry succeeds
   t.is(store.writeError, null);
 });
 
-test('a database is rebuilt in its own files while the disk is full', async (t) => {
-  const { machine, storage, directory } = await open(t);
-  apply(machine, put('kept', 100_000));
-  const snapshot: Buffer[] = [];
-  await machine.copy(async (bytes) => void snapshot.push(Buffer.from(bytes)));
-  apply(machine, put('later', 900_000));
-  await storage.flush();
-  await machine.close();
-  const [file, marker] = [join(directory, 'data.mdb'), join(directory, 'shutdown-marker')];
-  writeFileSync(marker, readFileSync(marker, 'utf8').replace('closed', 'opening'));
-  const identify = () => [file, marker].map((path) => [statSync(path).ino, statSync(path).size]);
-  const before = identify();
+for (const [condition, space] of Object.entries({
+  'while the disk is full': { volume: { freeBytes: 0 } },
+  'if recovery has freed a little of a full disk': {
+    volume: { freeBytes: 2 * MIB },
+    wasFull: true,
+  },
+  'if recovery has freed much of a full disk': { volume: { freeBytes: GIB }, wasFull: true },
+})) {
+  test(`a database is rebuilt in its own files ${condition}`, async (t) => {
+    const { machine, storage, directory } = await open(t);
+    apply(machine, put('kept', 100_000));
+    const snapshot: Buffer[] = [];
+    await machine.copy(async (bytes) => void snapshot.push(Buffer.from(bytes)));
+    apply(machine, put('later', 900_000));
+    await storage.flush();
+    await machine.close();
+    const [file, marker] = [join(directory, 'data.mdb'), join(directory, 'shutdown-marker')];
+    writeFileSync(marker, readFileSync(marker, 'utf8').replace('closed', 'opening'));
+    const identify = () => [file, marker].map((path) => [statSync(path).ino, statSync(path).size]);
+    const before = identify();
 
-  const rebuilt = await open(t, { directory, volume: { freeBytes: 0 } });
-  const has = (key: string) => rebuilt.machine.read(request({ op: 'get', key }));
-  t.is(rebuilt.machine.applied, 0);
-  t.like(has('kept'), { found: false });
-  await rebuilt.machine.install(Readable.from(snapshot));
-  t.like([has('kept'), has('later')], [{ found: true }, { found: false }]);
-  t.deepEqual(identify(), before);
-  t.is(rebuilt.storage.usage?.fileBytes, statSync(file).size);
-});
+    const rebuilt = await open(t, { directory, ...space });
+    const has = (key: string) => rebuilt.machine.read(request({ op: 'get', key }));
+    t.is(rebuilt.machine.applied, 0);
+    t.like(has('kept'), { found: false });
+    await rebuilt.machine.install(Readable.from(snapshot));
+    t.like([has('kept'), has('later')], [{ found: true }, { found: false }]);
+    t.deepEqual(identify(), before);
+    t.is(rebuilt.storage.usage?.fileBytes, statSync(file).size);
+  });
+}

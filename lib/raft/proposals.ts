@@ -1,5 +1,4 @@
 import type { Proposal } from './input.ts';
-import { encodedBytes } from './log/entry.ts';
 import { appendClockBeforeProposals } from './log-clock.ts';
 import type { InputHandler } from './output.ts';
 import { diskWaitMs } from './state/state.ts';
@@ -12,8 +11,9 @@ const STALLED_ENTRIES_MAX = 1 << 15;
  * turn. A node rejects the commands if it is not the leader, is transferring leadership (thesis
  * §3.10), or has too many uncommitted bytes.
  *
- * The size limit applies only while another client command is uncommitted. Otherwise, a large
- * proposal, or the leader's own entries, could block a client forever.
+ * The size of a proposal does not count, because small ones would otherwise keep a large one out for as
+ * long as the leader is busy. The limit applies only while a client command is uncommitted, so the leader's
+ * own entries cannot block a client either.
  */
 export const onProposed: InputHandler<'Proposed'> = (state, { proposals }, out) => {
   const requestIds = proposedRequestIds(proposals);
@@ -22,9 +22,7 @@ export const onProposed: InputHandler<'Proposed'> = (state, { proposals }, out) 
 
   if (state.transfer !== null) return out.reject(requestIds, 'Transferring');
 
-  let uncommittedBytesAfter = role.uncommittedBytes;
-  for (const proposal of proposals) uncommittedBytesAfter += encodedBytes(proposal);
-  if (uncommittedBytesAfter > settings.uncommittedBytesMax && log.hasCommandAfter(state.commit)) {
+  if (role.uncommittedBytes >= settings.uncommittedBytesMax && log.hasCommandAfter(state.commit)) {
     return out.reject(requestIds, 'Busy');
   }
   const isQueueFull = log.last.index - log.persisted >= STALLED_ENTRIES_MAX;

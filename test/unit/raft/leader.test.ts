@@ -77,9 +77,12 @@ const PROPOSALS: readonly [uncommitted: number, sizes: readonly number[], isAcce
   [0, [5000], true],
   [0, [500, 600], true],
   [500, [500], true],
-  [500, [501], false],
-  [500, [200, 200, 100], true],
-  [500, [200, 200, 101], false],
+  // A large proposal is accepted whenever a small one is, so small ones cannot starve it.
+  [999, [24], true],
+  [999, [5000], true],
+  [999, [200, 200, 101], true],
+  [1000, [24], false],
+  [1000, [200, 200, 101], false],
   [5000, [24], false],
 ];
 for (const [uncommitted, sizes, isAccepted] of PROPOSALS) {

@@ -1,0 +1,7 @@
+/** Like found-seeds.slow.ts, for seeds that take about a minute. */
+import test from 'ava';
+import { runSeed } from '../../sim/run-seed.ts';
+
+test('a publish succeeds while lease renewals keep the leader at its uncommitted limit', async (t) => {
+  t.is((await runSeed(730_262)).violation, null);
+});

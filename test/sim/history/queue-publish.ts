@@ -189,7 +189,8 @@ export function replaceWaitingJob(
   replacement: Replacement,
 ): void {
   const { value, bytes, priority, maxAttempts, repeat } = replacement;
-  if (priority !== job.priority) job.place = [];
+  // Among the jobs of its new priority, a job is placed by its age.
+  if (priority !== job.priority) Object.assign(job, { place: [], turnAt: null });
   if (repeat && isDeepStrictEqual(repeat, job.repeat))
     return void Object.assign(job, { value, bytes, priority, maxAttempts });
   if (repeat && job.repeat && hasFeature(state.version, 'runTicks'))

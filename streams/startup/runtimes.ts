@@ -14,10 +14,10 @@ import {
   createDatabaseOpener,
   importStateMachine,
 } from '../../lib/server/startup/open-state-machine.ts';
+import { isFull, Volume } from '../../lib/storage/space/volume.ts';
 import type { RecoverableStateMachine } from '../../lib/storage/state-machine.ts';
 import type { KeyringTarget, RaftNetwork } from '../../lib/transport/network.ts';
 import { openNetwork, openRaftNetwork } from '../../lib/transport/open-network.ts';
-import { isFull, Volume } from '../../lib/storage/space/volume.ts';
 import { assert } from '../../lib/util/assert.ts';
 import type { CleanupStack } from '../../lib/util/cleanup-stack.ts';
 import { raftLoop, raftNode } from '../node.ts';

@@ -12,6 +12,8 @@ import type { PeerTable, ReceivedReport } from './peer-table.ts';
 export const WALL_STEP_MS = WALL_TOLERANCE_MS / 2;
 /** The interval between requests doubles from the first value to the second. */
 const POLL_MS = { first: 25, last: 10_000 };
+/** The interval starts over beyond this while a leader waits for the clocks, because its requests wait too. */
+const AWAITED_POLL_MS_MAX = 100;
 /** How long clocks that disagree wait for another voter to decide, because nodes do not start together. */
 const DECISION_MS = 5000;
 const AHEAD_MS_MAX = 5000;
@@ -56,6 +58,12 @@ export class PeerClocks {
 
   /** Returns the offsets that a majority of the voters confirms, or null while that is undecided. */
   findOffsets(): WallRange | null {
+    const offsets = this.#judge();
+    if (offsets === null && this.#pollMs > AWAITED_POLL_MS_MAX) this.poll();
+    return offsets;
+  }
+
+  #judge(): WallRange | null {
     const [offset, { clock, identity }] = [this.#readOwnOffset(), this.#context];
     if (this.#configuration === null) return null;
     const own = { earliest: offset, latest: offset };
@@ -89,7 +97,7 @@ export class PeerClocks {
     if (earliest > known.earliest || latest < known.latest)
       this.#offsets.set(from, { earliest, latest });
     // The wait for a decision starts with the first majority.
-    this.findOffsets();
+    this.#judge();
     const ms = Math.round(earliest - own);
     if (ms > AHEAD_MS_MAX) this.#logger.warn('clock.differs', { peer: from, ms });
   }

@@ -120,8 +120,8 @@ export class ClusterIdCheck {
     const clusterId = this.clusterId ?? (isLeader ? configuration.history : null) ?? null;
     if (peerClusterId !== null && clusterId !== null) return peerClusterId !== clusterId;
     if (this.#rejectedBy.get(from) === incarnation) return true;
-    // If the leader has no cluster ID, no node of its cluster can have one.
-    if (peerClusterId !== null && isLeader) return true;
+    // If the leader has no cluster ID, its members can have one only from a successor that it has missed.
+    if (peerClusterId !== null && isLeader) return !this.#origins.isPinned(from, incarnation);
     return this.#origins.isMismatch(report, clusterId);
   }
 }

@@ -57,7 +57,7 @@ export class OriginCheck {
     const { node, incarnation, origin } = this.#context.identity;
     const backup = origin ?? this.#inherited;
     if (isBackup(backup) || this.#emptyOrigin === null) return backup;
-    return this.#isPinned(node, incarnation) ? this.#emptyOrigin : STARTED_EMPTY;
+    return this.isPinned(node, incarnation) ? this.#emptyOrigin : STARTED_EMPTY;
   }
 
   /**
@@ -74,7 +74,7 @@ export class OriginCheck {
     }
     const isSameCluster =
       (clusterId !== null && clusterId === report.clusterId) ||
-      this.#isPinned(from, incarnation) ||
+      this.isPinned(from, incarnation) ||
       this.#addressBook.status.leader === from;
     if (!isSameCluster || isBackup(this.#inherited)) return;
     this.#inherited = Math.min(origin, STARTED_EMPTY);
@@ -85,7 +85,7 @@ export class OriginCheck {
     const own = this.origin;
     const peer = report.origin;
     if (isBackup(own) && isBackup(peer)) return own !== peer;
-    if (this.#isPinned(report.from, report.incarnation)) return false;
+    if (this.isPinned(report.from, report.incarnation)) return false;
     if (isBackup(own)) return !this.#belongsToRestoredCluster(report);
     const isPinnedByPeer = report.receiverIncarnation === this.#context.identity.incarnation;
     if (!isBackup(peer)) {
@@ -110,7 +110,8 @@ export class OriginCheck {
     return last === 0 || (first > 1 && isFeatureEnabled(configuration, 'clusterId'));
   }
 
-  #isPinned(id: NodeId, incarnation: number): boolean {
+  /** True if this node's configuration has recorded that incarnation of a member. */
+  isPinned(id: NodeId, incarnation: number): boolean {
     const { members } = this.#addressBook.status.configuration;
     return members.some((member) => member.id === id && member.incarnation === incarnation);
   }

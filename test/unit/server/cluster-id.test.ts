@@ -113,6 +113,19 @@ test('a leader without a cluster ID rejects a member that has one', (t) => {
   t.false(JSON.stringify(fixture.inputs).includes('"id":3'), 'the member record is not updated');
 });
 
+test('a deposed first leader accepts the cluster ID of a member whose incarnation it has recorded', (t) => {
+  for (const [incarnation, expected] of [
+    [33, ACCEPTED],
+    [34, REJECTED],
+  ] as const) {
+    const fixture = setUp();
+    const members = [member(1), member(2), { ...member(3), incarnation }];
+    const configuration = { ...bootstrapConfiguration(members), members };
+    fixture.emitOutput({ role: 'leader', leader: 1, configuration });
+    t.deepEqual(runHandshake(fixture, { clusterId: 6 }), expected);
+  }
+});
+
 test('a new leader uses the cluster ID in its log before it has committed anything', (t) => {
   const fixture = setUp({ version: 3 });
   const configuration = {

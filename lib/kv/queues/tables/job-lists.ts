@@ -349,8 +349,7 @@ function addToCounts(queue: Queue, { list, run }: ListRow, count: number): void 
   if (list === 'dead' && run.extras.crashes > 0) queue.crashed += count;
   if (list === 'delayed' || list === 'dead') return;
   // A job that was held can be older than the jobs ahead of it, so only a scan gives a repeatable result.
-  if (count < 0 || queue.usesGroups === 1) queue.oldestAt = null;
-  else if (queue.oldestAt !== null) queue.oldestAt = Math.min(queue.oldestAt, run.readyAt);
+  queue.oldestAt = null;
   if (list !== 'ready' || run.priority === 0) return;
   queue.prioritized += count;
   queue[priorityField(run.priority)] += count;

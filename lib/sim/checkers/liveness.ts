@@ -93,8 +93,8 @@ export async function checkExpiry({ sim, leader }: HealedCluster): Promise<void>
   // A state machine may return a copy, which does not advance.
   const current = () => leader.stateMachine?.logTime ?? time;
   const { drift, settings } = sim.plan;
-  // The leader leaves this step between two clock entries, and it can exceed an election timeout.
-  const untilEntryMs = Math.max(due - time.now, CLOCK_STEP_MS);
+  // The leader leaves this step between two clock entries, even if the first comes just before the expiry.
+  const untilEntryMs = Math.max(due - time.now, 0) + CLOCK_STEP_MS;
   await sim.waitFor(
     untilEntryMs * (1 + drift) + settings.electionMsMax,
     () => (current().next ?? Infinity) > due,

@@ -24,6 +24,7 @@ test.serial('a queue drains although the leader sends one entry in each round tr
 for (const [title, name, seed] of [
   ['a backlog drains while a worker keeps its failed jobs', 'backlog/7', 270_105_014],
   ['the age of a queue is the same with and without its cache', 'queue-model', 750_209],
+  ['a key expires one step after a clock entry that is 1 ms early', 'failover', 750_105],
   ['keyed jobs drain after a publish that arrives late', 'workers', 270_105_257],
 ] as const) {
   test.serial(title, async (t) => {

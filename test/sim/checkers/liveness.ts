@@ -31,7 +31,9 @@ const HEALTH_CHECK_PROBABILITY = 0.3;
 const ONE_ENTRY_BYTES = 100;
 /** The delay of the slowest network that a plan can have. */
 const SLOW_NETWORK_MS = 8;
-const FAST_NETWORK_SPEEDUP = 8;
+const SPEEDUP = 8;
+/** The slowest disk that a plan can have. Each batch needs a new segment, and thus five syncs. */
+const SLOW_DISK = { syncMs: 8, segmentBytes: 2048 };
 const ROUNDS_MAX = 24;
 
 /**
@@ -52,12 +54,20 @@ function replicatesOneByOne({ plan: { settings } }: FullSimulation): boolean {
   return settings.inflightMessagesMax === 1 && settings.messageBytesMax <= ONE_ENTRY_BYTES;
 }
 
+/** Whether the followers store fewer entries in a second than the library workloads need for their renewals. */
+function isLimitedByDisks({ plan: { settings, disk } }: FullSimulation): boolean {
+  const isSlow = disk.syncMs >= SLOW_DISK.syncMs && disk.segmentBytes <= SLOW_DISK.segmentBytes;
+  return isSlow && settings.inflightMessagesMax <= 2 && settings.messageBytesMax <= ONE_ENTRY_BYTES;
+}
+
 async function checkLibraryWorkloads(sim: FullSimulation): Promise<void> {
   // Admission is not fair. Lease renewals alone can fill a tiny limit, and starve any other request.
   sim.isPendingLimitLifted = true;
   // On a slow network, they can also saturate a leader that sends one entry at a time.
   if (replicatesOneByOne(sim) && sim.plan.network.delayMs >= SLOW_NETWORK_MS)
-    sim.network.speedup = FAST_NETWORK_SPEEDUP;
+    sim.network.speedup = SPEEDUP;
+  const slowDisks = isLimitedByDisks(sim) ? sim.nodes.map(({ storage }) => storage) : [];
+  for (const disk of slowDisks) disk.injectFaults({ slowness: 1 / SPEEDUP });
   await sim.order?.checkLiveness();
   await sim.queues?.checkLiveness();
   await sim.calls?.checkLiveness();
@@ -65,6 +75,7 @@ async function checkLibraryWorkloads(sim: FullSimulation): Promise<void> {
   for (const workload of sim.recipes) await workload.checkLiveness();
   await sim.queues?.checkParkedTakes();
   sim.network.speedup = 1;
+  for (const disk of slowDisks) disk.injectFaults({ slowness: 1 });
   sim.isPendingLimitLifted = false;
 }
 

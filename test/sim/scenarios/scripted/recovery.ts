@@ -46,11 +46,12 @@ export const RECOVERY_SCENARIOS: Readonly<Record<string, Scenario>> = {
       settings: { uncommittedBytesMax: 1000 },
     });
     const heal = cluster.isolate(leader);
-    await cluster.request(leader, LARGE_PUT, ELECTION_MS / 10);
-    await cluster.request(leader, cluster.command(), ELECTION_MS / 10);
     const ids = [cluster.command(), { op: 'get', key: 'k1' }].map((request) =>
       cluster.send(leader, request, 4 * ELECTION_MS_MAX),
     );
+    // The large write times out, and fills the limit for the next one.
+    await cluster.request(leader, LARGE_PUT, ELECTION_MS / 10);
+    await cluster.request(leader, cluster.command(), ELECTION_MS / 10);
     for (const id of ids) await cluster.waitForResult(id);
     await cluster.request(leader, cluster.command());
     heal();

@@ -207,7 +207,7 @@ export class NodeChecker implements ObservedNode {
   /** Checks a turn before any of its output takes effect. */
   checkTurn(turn: Turn, output: Output): void {
     const { id } = this;
-    const { coverage, oracle, rolledBack } = this.#checker;
+    const { coverage, duplicates, oracle, rolledBack } = this.#checker;
     const {
       state,
       write,
@@ -217,8 +217,10 @@ export class NodeChecker implements ObservedNode {
       protocolErrors,
       logRegressions,
     } = output;
-    // Invalid messages never reach the core, so only a disk rollback explains a protocol error.
-    const isExplained = logRegressions.every((follower) => rolledBack.has(follower.id));
+    // Invalid messages never reach the core, so only an older copy of the data explains a protocol error.
+    const isExplained = logRegressions.every(
+      (it) => rolledBack.has(it.id) || duplicates.has(it.id),
+    );
     const isExpected = isExplained && protocolErrors.length === logRegressions.length;
     invariant(
       isExpected,
